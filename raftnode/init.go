@@ -28,9 +28,11 @@ func (n *Node) bootstrapSingleNode(ctx context.Context) error {
 	switch {
 	case n.cfg.Replica:
 		return fault.New(fault.Conflict, "node %s is a non-voter and cannot bootstrap a cluster", n.cfg.Node).
+			WithStep(fault.StepConfigure).
 			WithHint("remove cluster.non_voter from its configuration, or bootstrap on another node")
 	case n.cfg.BootstrapExpect > 1 && !n.former.blocking():
 		return fault.New(fault.Conflict, "node %s is configured to bootstrap a cluster of %d nodes automatically when the other nodes are reachable", n.cfg.Node, n.cfg.BootstrapExpect).
+			WithStep(fault.StepConfigure).
 			WithHint("start the other nodes; or remove bootstrap_expect from every node's configuration, then bootstrap one node and let the others join")
 	}
 	if err := n.discovery.acquire(ctx); err != nil {

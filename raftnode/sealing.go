@@ -57,6 +57,7 @@ func (n *Node) openKeys(ctx context.Context) error {
 		return err
 	case c.Encryption.Mode == "":
 		return fault.New(fault.Conflict, "data directory %s is encrypted for the root keys %v, but encryption.mode is not set", c.Dir, sealedFor).
+			WithStep(fault.StepConfigure).
 			WithHint("set encryption.mode: encrypt to keep encryption enabled, or encryption.mode: decrypt to disable it")
 	}
 	err = n.awaitRoots(ctx, func() (err error) {

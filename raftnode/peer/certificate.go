@@ -98,6 +98,7 @@ func ParseCA(p Pair) (*CA, error) {
 	signer, ok := key.(crypto.Signer)
 	if !ok || !cert.IsCA || len(cert.Subject.Organization) != 1 || clusterNameError(cert.Subject.Organization[0]) != nil {
 		return nil, fault.New(fault.Invalid, "certificate %q is not a cluster CA", cert.Subject).
+			WithStep(fault.StepReplaceCA).
 			WithHint("use the files created by `mcpraft cluster cert init`")
 	}
 	return &CA{cluster: cert.Subject.Organization[0], cert: cert, key: signer, pair: p}, nil
@@ -212,9 +213,11 @@ func verify(chain []*x509.Certificate, roots *x509.CertPool, use x509.ExtKeyUsag
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired && invalid.Cert.IsCA {
 		return Name{}, reject(ReasonCertExpired, fault.Unauthenticated, "CA certificate %q is valid from %s to %s only",
 			invalid.Cert.Subject.CommonName, day(invalid.Cert.NotBefore), day(invalid.Cert.NotAfter)).
+			WithStep(fault.StepReplaceCA).
 			WithHint("create a new CA with `mcpraft cluster cert init`, and add it to the CA file of every node before using it")
 	}
 	return Name{}, reject(ReasonCertUntrusted, fault.Unauthenticated, "certificate %q is not signed by a CA that this node trusts", leaf.Subject.CommonName).
+		WithStep(fault.StepReplaceCA).
 		WithHint("issue it with the CA of this cluster, or add its CA to the CA file of every node")
 }
 
@@ -223,9 +226,11 @@ func nameWhenValid(leaf *x509.Certificate, now time.Time) (Name, error) {
 	switch {
 	case err != nil:
 		return Name{}, reject(ReasonCertName, fault.Unauthenticated, "%s", err).
+			WithStep(fault.StepRenewCertificate).
 			WithHint("issue it with `mcpraft cluster cert issue`")
 	case now.After(leaf.NotAfter):
 		return name, reject(ReasonCertExpired, fault.Unauthenticated, "certificate of %s expired on %s", name.Node, day(leaf.NotAfter)).
+			WithStep(fault.StepRenewCertificate).
 			WithHint("issue a new certificate with `mcpraft cluster cert issue %s --replace`", name.Node)
 	case now.Before(leaf.NotBefore):
 		return name, reject(ReasonCertExpired, fault.Unauthenticated, "certificate of %s is not valid before %s; the current time is %s",

@@ -113,6 +113,7 @@ func (p *Port) readHello(tc *tls.Conn, name Name) (*stream, error) {
 	}
 	if h.From.Node != name.Node {
 		return nil, reject(ReasonCertName, fault.Unauthenticated, "certificate is for node %s, but the hello message is from %s", name.Node, h.From.Node).
+			WithStep(fault.StepRenewCertificate).
 			WithHint("issue a certificate with `mcpraft cluster cert issue %s`", h.From.Node)
 	}
 	s := &stream{Conn: tc, port: p, protocol: protocol, other: Identity(h.From), accepted: true}
@@ -159,6 +160,7 @@ func checkSameCluster(own, other Identity) (member bool, err error) {
 	switch {
 	case own.Cluster != other.Cluster:
 		return false, reject(ReasonCluster, fault.Conflict, "cluster name mismatch: this is cluster %s, but the other node has %s", own.Cluster, other.Cluster).
+			WithStep(fault.StepConfigure).
 			WithHint("check the addresses and cluster.name in the configuration")
 	case own.ClusterID.IsZero() || other.ClusterID.IsZero():
 		return false, nil

@@ -115,6 +115,7 @@ func New(c Config) (*Port, error) {
 	if name := c.Credentials.Name(); name != (Name{own.Cluster, own.Node}) {
 		return nil, fault.New(fault.Invalid, "the certificate is for node %s of cluster %s, but this is node %s of cluster %s",
 			name.Node, name.Cluster, own.Node, own.Cluster).
+			WithStep(fault.StepRenewCertificate).
 			WithHint("issue a certificate with `mcpraft cluster cert issue %s`, using the CA of cluster %s", own.Node, own.Cluster)
 	}
 	if c.Dial == nil {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -139,7 +138,7 @@ func (b *bridge) fromCluster(block [][]byte) {
 			continue // no client could parse it
 		}
 		_ = b.client.Send(b.ctx, m)
-		if e := m.Err(); e != nil && (m.ID() == "" || m.ID() == "null") && strings.Contains(e.Message, "mcp.max_request_size") {
+		if e := m.Err(); e != nil && rejectsSize(m) {
 			b.tooLarge.Store(&mcp.Error{Code: e.Code, Message: e.Message, Data: bytes.Clone(e.Data)})
 		}
 		if m.Method() == "" {
@@ -208,4 +207,11 @@ func (b *bridge) failPending() error {
 		why = "the connection to the node was lost: " + err.Error()
 	}
 	return fault.New(fault.Unreachable, "%s", why).WithHint("restart the MCP client; mcpraft stdio fails over to another node only over HTTP")
+}
+
+// rejectsSize reports whether the error m rejects a message that was too large for the node to read its ID.
+func rejectsSize(m *mcp.Message) bool {
+	reason, _ := mcp.Text(mcp.Field(m.Err().Data, "gateway", "reason"))
+	hasID := m.ID() != "" && m.ID() != "null"
+	return !hasID && reason == fault.TooLarge.String()
 }

@@ -141,6 +141,7 @@ func findResource(ctx context.Context, client *http.Client, server *url.URL, nam
 				WithHint("pass the server's CA with --server-ca FILE").WithDetail(DetailUntrusted, "true")
 		case err != nil:
 			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).
+				WithStep(fault.StepConfigure).
 				WithHint("check the server's URL; a private address also needs upstreams.allow_private")
 		case !Covers(m.Resource, server.String()) && m.Resource != q.Resource:
 			return nil, fault.New(fault.Invalid, "the server's OAuth metadata is for the resource %.200q, not for %s", m.Resource, server).
@@ -199,6 +200,7 @@ func findServer(ctx context.Context, client *http.Client, issuer, expected strin
 			first = cmp.Or(first, err)
 		case IsUntrusted(err):
 			return nil, fault.New(fault.Unreachable, "cannot read the metadata of issuer %s: %v", issuer, err).
+				WithStep(fault.StepConfigure).
 				WithHint("set SSL_CERT_FILE on every node, and restart the nodes; --server-ca applies only to the server's host").WithDetail(DetailUntrusted, "true")
 		case err != nil:
 			return nil, fault.New(fault.Unreachable, "cannot read the metadata of issuer %s: %v", issuer, err).WithHint("try again, or pass another issuer with --issuer")

@@ -151,6 +151,8 @@ func (p Place) explain(err error) error {
 			first = e.Hint
 		}
 		return fault.New(e.Kind, "cannot decrypt %s: %v", p.path(), err).
+			WithReason(fault.ReasonLocked).
+			WithStep(fault.StepConfigure).
 			WithHint("%s; if the key is lost, %s; if no node can decrypt its data, run `mcpraft keys recover --kit FILE` on each node, or restore a backup listed by `mcpraft backup ls --config FILE`", first, hintOnlyThisDisk)
 	case fault.Integrity:
 		return fault.New(e.Kind, "%s is damaged, or belongs to another data directory: %v", p.path(), err).

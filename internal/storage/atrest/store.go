@@ -162,6 +162,7 @@ func (s *Store) saveDeferrable(set keySet) error {
 	for _, id := range s.settings.Roots.Wanted() {
 		if slices.Contains(set.sealedFor, id) && !slices.Contains(answering, id) {
 			return fault.New(fault.Unavailable, "%s was not updated: it is sealed for root key %v, which is unavailable", KeysFile, id).
+				WithStep(fault.StepConfigure).
 				WithHint("run mcpraft keys test to see why; if the key is permanently lost, remove it from keys.root and restart the node")
 		}
 	}

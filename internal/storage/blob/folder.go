@@ -477,9 +477,13 @@ func (f *Folder) fault(act, name string, err error) error {
 	case errors.Is(err, syscall.EROFS):
 		e.WithHint("the file system is mounted read-only: mount it read-write")
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		e.WithHint("free up disk space, or reduce backup.retention")
+		e.
+			WithStep(fault.StepConfigure).
+			WithHint("free up disk space, or reduce backup.retention")
 	case errors.Is(err, syscall.ENOTDIR):
-		e.WithHint("set backup.destination.path to a directory")
+		e.
+			WithStep(fault.StepConfigure).
+			WithHint("set backup.destination.path to a directory")
 	}
 	return e
 }

@@ -14,6 +14,7 @@ func (v *visit) checkAdminAPI() error {
 		return err
 	}
 	return fault.New(fault.Forbidden, "the CLI would send your token to %.200s, which is not an admin address of this cluster", cmp.Or(check.Unknown, "an unnamed server")).
+		WithStep(fault.StepConfigure).
 		WithHint("run mcpraft login --sso --addr %s; an administrator can add other addresses to auth.sign_in.admin_urls", check.Use)
 }
 

@@ -9,7 +9,6 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
 
@@ -214,14 +213,12 @@ func (v *visit) fail(err error) {
 	}
 }
 
-// operatorHint matches a hint that needs access to the configuration of the gateway or the identity provider.
-var operatorHint = regexp.MustCompile(`^configure |under auth\.|to auth\.|node's configuration`)
-
 // renderError shows p with an error. The status is never 401, which would need a challenge.
 func (v *visit) renderError(p page, err error) error {
 	e := fault.As(err)
 	p.Error, p.Hint = sentence(e.Message), sentence(e.Hint)
-	forOperator := operatorHint.MatchString(e.Hint)
+	step := fault.StepOf(e)
+	forOperator := step == fault.StepConfigure || step == fault.StepConfigureIssuer
 	if forOperator {
 		p.Hint = "Try again. If that fails, give an administrator the request ID " + v.request.ID + ", which is in the gateway's log."
 	}

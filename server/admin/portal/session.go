@@ -142,8 +142,12 @@ func (v *visit) startSession(credentials, next string) error {
 	if err == nil {
 		err = v.authenticate(credentials, start)
 	}
-	if fault.Of(err) == fault.Unauthenticated && strings.HasPrefix(fault.As(err).Hint, "send Authorization") {
-		err = fault.New(fault.Unauthenticated, "%s", strings.ReplaceAll(fault.As(err).Message, "bearer token", "API token")).WithHint("enter the API token that your MCP client uses")
+	const hint = "enter the API token that your MCP client uses"
+	switch fault.ReasonOf(err) {
+	case fault.ReasonUnknownToken:
+		err = fault.New(fault.Unauthenticated, "the API token does not belong to this cluster").WithHint(hint)
+	case fault.ReasonNoCredentials:
+		err = fault.As(err).Clone().WithHint(hint)
 	}
 	if err == nil {
 		err = v.cookies.Set(v.w, v.r, sessionPurpose, sessionCookie, session{credentials, rand.Text(), start}, sessionAge)

@@ -22,6 +22,7 @@ func (v *requestState) admitProcess() error {
 		return nil
 	case v.f.c.Attach == nil:
 		return fault.New(fault.Forbidden, "this node does not accept a server that runs in its client").
+			WithStep(fault.StepConfigure).
 			WithHint("use the node of mcpraft setup, or set node.laptop in this node's configuration")
 	case !v.fromThisMachine():
 		return fault.New(fault.Forbidden, "a server can run in its client only on the node's own machine").

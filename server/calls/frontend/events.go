@@ -48,6 +48,7 @@ func (v *requestState) serveEvents() error {
 	switch {
 	case !v.f.c.SSE:
 		return callcause.With(callcause.UnknownPath, fault.New(fault.NotFound, "HTTP+SSE (protocol version 2024-11-05) is disabled on this node").
+			WithStep(fault.StepConfigure).
 			WithHint("use Streamable HTTP at %[1]s/mcp or %[1]s/servers/{name}/mcp, or mcpraft stdio for clients that do not support it; an administrator can enable HTTP+SSE with mcp.sse: true", v.f.prefix))
 	case v.resource == events && v.r.Method != http.MethodGet:
 		return noMethod(v.r.Method, "use GET to open the HTTP+SSE stream; Streamable HTTP is at "+v.f.prefix+v.path)

@@ -54,6 +54,7 @@ func (o *origins) checkHost(r *http.Request) error {
 		return nil
 	}
 	return callcause.With(callcause.ForeignHost, fault.New(fault.Forbidden, "the Host header %q does not refer to this machine, and this port serves only local clients", r.Host).
+		WithStep(fault.StepConfigure).
 		WithHint("use http://127.0.0.1 or http://localhost; behind a proxy, set auth.public_url or list its origin in mcp.allowed_origins"))
 }
 
@@ -64,6 +65,7 @@ func (o *origins) checkPage(r *http.Request) error {
 		return nil
 	}
 	return callcause.With(callcause.ForeignOrigin, fault.New(fault.Forbidden, "browser requests from origin %q are not allowed", strings.Join(values, ", ")).
+		WithStep(fault.StepConfigure).
 		WithHint("to allow its pages to call MCP, add the origin to mcp.allowed_origins in this node's configuration"))
 }
 

@@ -341,12 +341,14 @@ func Bearer(h http.Header) (string, error) {
 	values := h["Authorization"]
 	if len(values) == 0 {
 		return "", fault.New(fault.Unauthenticated, "the request has no Authorization header").
+			WithReason(fault.ReasonNoCredentials).
 			WithHint("send Authorization: Bearer TOKEN; mcpraft token show prints the CLI's token, and mcpraft token create creates a token for MCP")
 	}
 	scheme, token, _ := strings.Cut(values[0], " ")
 	token = strings.TrimSpace(token)
 	if len(values) > 1 || !strings.EqualFold(scheme, "Bearer") || token == "" { // reject even identical duplicates, to avoid ambiguity
 		return "", fault.New(fault.Unauthenticated, "invalid Authorization header: must contain exactly one bearer token").
+			WithReason(fault.ReasonNoCredentials).
 			WithHint("send Authorization: Bearer TOKEN")
 	}
 	return token, nil
@@ -402,6 +404,7 @@ func (a *Auth) find(ctx context.Context, credentials string) (grant, error) {
 		a.metrics.rejected("none").Inc()
 		if credentials != "" {
 			err := fault.New(fault.Unauthenticated, "the token has %d bytes, the limit is %d: the usual cause is too many groups", len(credentials), MaxCredentials).
+				WithStep(fault.StepConfigureIssuer).
 				WithHint("configure the issuer to include only the groups that are assigned to this application")
 			return grant{}, a.reject(ctx, rejected(err, reasonFormat, err.Message, ""))
 		}
@@ -488,7 +491,7 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 		g, err = a.checkJWT(ctx, credentials)
 		return MethodJWT, g, err
 	}
-	err = fault.New(fault.Unauthenticated, "the bearer token does not belong to this cluster")
+	err = fault.New(fault.Unauthenticated, "the bearer token does not belong to this cluster").WithReason(fault.ReasonUnknownToken)
 	if len(a.verifiers) == 0 {
 		return "none", grant{}, err // no issuer is configured, so there is no format to explain
 	}
@@ -584,7 +587,10 @@ func (a *Auth) explain(err error) error {
 	if e.Kind != fault.Unauthenticated || e.Hint != "" {
 		return err
 	}
-	said := *e
+	said := e.Clone()
+	if fault.ReasonOf(e) == "" {
+		said.WithReason(fault.ReasonNoCredentials)
+	}
 	if slices.ContainsFunc(a.verifiers, func(v *verifier) bool { return !v.c.Unadvertised }) {
 		return said.WithHint("send Authorization: Bearer TOKEN, with a token from the issuer in %s, or an API token (mcpraft token create NAME)", a.metadataPath())
 	}

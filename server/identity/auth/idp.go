@@ -122,6 +122,7 @@ func (v *verifier) identify(ctx context.Context, token, old oauth.Token, nonce s
 	}
 	if err := (&record.Profile{Groups: caller.ClaimedGroups}).Validate(); err != nil {
 		return none, fault.New(fault.Forbidden, "%s reports too many groups: the limit is %d bytes", v.c.Name, record.MaxProfileBytes).
+			WithStep(fault.StepConfigureIssuer).
 			WithHint("configure the issuer to include only the groups that are assigned to this application")
 	}
 	if !askedUserInfo {

@@ -145,14 +145,20 @@ func (l *Login) clientProblem(issuer string, rejection error) string {
 	return fmt.Sprintf("%s, so users cannot sign in: %v; %s", problem, rejection, fix)
 }
 
+// A LoginWarning describes a setting of an issuer that works now, and can cause a problem later.
+type LoginWarning struct {
+	Text string
+	Fix  string
+}
+
 // CheckLogin is like CheckLoginAt, for a gateway on loopback.
-func CheckLogin(ctx context.Context, i Issuer) (warnings []string, err error) {
+func CheckLogin(ctx context.Context, i Issuer) (warnings []LoginWarning, err error) {
 	return CheckLoginAt(ctx, i, "http://127.0.0.1")
 }
 
 // CheckLoginAt tests the client of the gateway at publicURL at the identity provider i, without a user.
 // It returns problems that do not prevent a sign-in as warnings.
-func CheckLoginAt(ctx context.Context, i Issuer, publicURL string) (warnings []string, err error) {
+func CheckLoginAt(ctx context.Context, i Issuer, publicURL string) (warnings []LoginWarning, err error) {
 	v := &verifier{c: i.withDefaults(), public: publicURL, idp: loginClient{http: newClient()}}
 	defer v.idp.http.CloseIdleConnections()
 	server, err := v.metadata(ctx)
@@ -161,26 +167,38 @@ func CheckLoginAt(ctx context.Context, i Issuer, publicURL string) (warnings []s
 	}
 	switch err := v.asClient(ctx, false, func(at oauth.Endpoint) error { return v.idp.prober.Check(ctx, at) }); {
 	case errors.Is(err, oauth.ErrNoAssertion):
-		return nil, fault.New(fault.Unauthenticated, "issuer %s: %v", i.Name, err).WithHint("correct auth.issuers.%s.login.%s", i.Name, i.Login.setting())
+		return nil, fault.New(fault.Unauthenticated, "issuer %s: %v", i.Name, err).
+			WithStep(fault.StepConfigure).
+			WithHint("correct auth.issuers.%s.login.%s", i.Name, i.Login.setting())
 	case oauth.Inconclusive(err):
 		return nil, fault.New(fault.Unauthenticated, "cannot tell whether issuer %s accepts the client %s: %v", i.Name, i.Login.ClientID, oauth.Reason(err)).
+			WithStep(fault.StepConfigure).
 			WithHint("sign in to find out; if that fails, check client_id and %s under auth.issuers.%s.login", i.Login.setting(), i.Name).
 			WithDetail(oauth.DetailInconclusive, "true")
 	case oauth.ClientRejected(err):
 		return nil, fault.New(fault.Unauthenticated, "issuer %s rejects the client %s: %v", i.Name, i.Login.ClientID, err).
+			WithStep(fault.StepConfigure).
 			WithHint("check client_id and %s under auth.issuers.%s.login, and the client's redirect URIs", i.Login.setting(), i.Name)
 	case !oauth.ClientAccepted(err):
 		return nil, fault.New(fault.Unavailable, "cannot reach the token endpoint of issuer %s: %v", i.Name, oauth.Reason(err))
 	}
 	if oauth.IsEntra(i.Issuer) && v.c.Subject == "sub" {
-		warnings = append(warnings, "Entra ID gives a user another sub in each application; set claims.subject to oid")
+		warnings = append(warnings, LoginWarning{
+			Text: "Entra ID gives a user another sub in each application",
+			Fix:  "set claims.subject to oid",
+		})
 	}
 	if v.subjectIsEmail() {
-		warnings = append(warnings, "claims.subject is an email address, which can pass to another person; use sub, and rules such as email:"+i.Name+"#ADDRESS")
+		warnings = append(warnings, LoginWarning{
+			Text: "claims.subject is an email address, which can pass to another person",
+			Fix:  "use sub, and rules such as email:" + i.Name + "#ADDRESS",
+		})
 	}
 	if !i.IsGitHub() && !oauth.SignInProvider(server, i.LoginScopes).RequestsRefreshToken() {
-		warnings = append(warnings, "it does not list the scope offline_access, and without refresh tokens users must sign in every 12 hours; "+
-			"if it supports that scope, set login.scopes: [offline_access] under auth.issuers."+i.Name)
+		warnings = append(warnings, LoginWarning{
+			Text: "it does not list the scope offline_access, and without refresh tokens users must sign in every 12 hours",
+			Fix:  "if it supports that scope, set login.scopes: [offline_access] under auth.issuers." + i.Name,
+		})
 	}
 	return warnings, nil
 }

@@ -170,6 +170,7 @@ func (v *verifier) admin(c claims) (bool, error) {
 	}
 	if _, err := v.endpoints(c); err == nil {
 		return false, fault.New(fault.Unauthenticated, "invalid token: its audience (aud) includes both MCP and the admin API, so neither accepts it").
+			WithStep(fault.StepConfigureIssuer).
 			WithHint("configure the issuer to include the audience %s only in tokens for the admin API", v.c.AdminAudience)
 	}
 	return true, nil
@@ -212,10 +213,12 @@ func (v *verifier) checkClient(c claims) error {
 	client, _ := c.text("client_id")
 	if !marked(c) {
 		return fault.New(fault.Unauthenticated, "invalid token: it has no audience (aud)").
+			WithStep(fault.StepConfigure).
 			WithHint("configure the issuer to include an audience that is listed in the node's configuration")
 	}
 	if client == "" || !slices.Contains(v.c.Audiences, client) {
 		return fault.New(fault.Unauthenticated, "invalid token: it has no audience (aud), and its client_id %q is not accepted", client).
+			WithStep(fault.StepConfigure).
 			WithHint("add the app client ID to audience in the node's configuration")
 	}
 	return nil
@@ -267,6 +270,7 @@ func (v *verifier) caller(c claims) (exchange.Caller, error) {
 	subject, err := c.text(v.c.Subject)
 	if err != nil || subject == "" {
 		return none, fault.New(fault.Unauthenticated, "the token has no subject: claim %s is missing or not a string", v.c.Subject).
+			WithStep(fault.StepConfigure).
 			WithHint("configure the issuer to include the claim, or choose another claim in the node's configuration (claims.subject)")
 	}
 	principal := record.Principal{Issuer: v.c.PrincipalIssuer(), Subject: subject}

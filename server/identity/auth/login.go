@@ -70,7 +70,9 @@ func (a *Auth) BeginLogin(ctx context.Context, issuer, redirect string) (address
 // later. The issuer must be one of SignIn.Issuers.
 func (a *Auth) BeginSignIn(ctx context.Context, issuer, redirect string) (address string, b Begun, err error) {
 	if !slices.Contains(a.c.SignIn.Issuers, issuer) {
-		return "", b, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", issuer).WithHint("add the issuer to auth.sign_in.issuers")
+		return "", b, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", issuer).
+			WithStep(fault.StepConfigure).
+			WithHint("add the issuer to auth.sign_in.issuers")
 	}
 	return a.begin(ctx, issuer, redirect, true)
 }
@@ -182,7 +184,9 @@ func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Ident
 func (a *Auth) loginAt(name string) (*verifier, error) {
 	i := slices.IndexFunc(a.verifiers, func(v *verifier) bool { return v.c.Name == name && v.c.Login.ClientID != "" })
 	if i < 0 {
-		return nil, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", name).WithHint("configure the gateway's client under auth.issuers.NAME.login")
+		return nil, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", name).
+			WithStep(fault.StepConfigure).
+			WithHint("configure the gateway's client under auth.issuers.NAME.login")
 	}
 	return a.verifiers[i], nil
 }

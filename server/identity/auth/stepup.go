@@ -35,7 +35,9 @@ func (a *Auth) StepUp(c *exchange.Caller, lacking []string) error {
 	}
 	refused := fault.New(fault.Forbidden, "permission denied: the token lacks the required scope %s", strings.Join(lacking, " "))
 	if c.SignedIn && len(a.Approvable(lacking)) < len(lacking) {
-		return refused.WithHint("users cannot approve that scope at this gateway; an administrator can add it to auth.sign_in.scopes")
+		return refused.
+			WithStep(fault.StepConfigure).
+			WithHint("users cannot approve that scope at this gateway; an administrator can add it to auth.sign_in.scopes")
 	}
 	wanted := slices.DeleteFunc(a.requestNames(c, lacking), func(s string) bool { return !record.IsScope(s) })
 	scope := strings.Join(wanted, " ")

@@ -58,6 +58,7 @@ func (r *Rotation) NoteKit(ctx context.Context, actor record.Principal, kit seal
 	return r.change(ctx, actor, "kit verified", func(opened *ring, stored record.KeyRing, now record.LogTime) error {
 		if ids, _ := seal.SealedFor(stored.Sealed); !seal.IsForAll(stored.Sealed) || !slices.Contains(ids, kit) {
 			return fault.New(fault.Precondition, "the key ring is not sealed for kit %v", kit).
+				WithStep(fault.StepConfigure).
 				WithHint("set keys.recovery_file to the kit's public key on every node, and do a rolling restart")
 		}
 		opened.Kit, opened.Verified = kit[:], now

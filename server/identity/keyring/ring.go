@@ -244,6 +244,7 @@ func openRing(root seal.Ring, stored record.KeyRing) (ring, error) {
 	plain, err := root.Open(ringPurpose, nil, stored.Sealed)
 	if fault.Of(err) == fault.Forbidden && (seal.IsForAll(stored.Sealed) || !oneFile(root)) {
 		err = fault.New(fault.Forbidden, "cannot open the cluster's key ring with this node's root keys: %w", err).
+			WithStep(fault.StepConfigure).
 			WithHint("add a root key from a ready node to keys.root; if all root keys are lost, stop the node and run `mcpraft keys recover --kit FILE`, or add --kit FILE to a restore")
 	} else if fault.Of(err) == fault.Forbidden {
 		err = fault.New(fault.Forbidden, "cannot open the cluster's key ring with this node's auth.key_file: %w", err).

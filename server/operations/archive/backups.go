@@ -280,6 +280,7 @@ func (b *Backups) Probe(ctx context.Context) ([]blob.Step, error) {
 func (b *Backups) configured() error {
 	if b.c.Store == nil {
 		return fault.New(fault.Precondition, "node %s has no backup destination", b.c.Node).
+			WithStep(fault.StepConfigure).
 			WithHint("set backup.destination in the node's configuration, and restart the node")
 	}
 	return nil

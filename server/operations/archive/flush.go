@@ -85,6 +85,7 @@ func (a *Archiver) archiving() error {
 	}
 	if !a.pitr.Enabled {
 		return fault.New(fault.Precondition, "log archiving is not enabled on node %s", a.c.Node).
+			WithStep(fault.StepConfigure).
 			WithHint("set pitr.enabled in the configuration of every node, and restart the nodes")
 	}
 	return nil

@@ -70,5 +70,6 @@ func (a *Archiver) checkPeerRules(ctx context.Context) error {
 		return nil
 	}
 	return fault.New(fault.Precondition, "cannot prune while the nodes have different retention settings: node %s has %s; %s", a.c.Node, a.rules(), strings.Join(others, "; ")).
+		WithStep(fault.StepConfigure).
 		WithHint("set backup.retention and pitr.retention to the same values on every node, and run: mcpraft config reload")
 }

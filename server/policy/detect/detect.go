@@ -37,7 +37,7 @@ type Set struct {
 func New(names, patterns []string) (*Set, error) {
 	for _, name := range names {
 		if !slices.Contains(Names, name) {
-			return nil, fault.New(fault.Invalid, "invalid detector %q: must be one of %s", name, strings.Join(Names, ", "))
+			return nil, fault.New(fault.Invalid, "invalid detector %q: must be one of %s", name, strings.Join(Names, ", ")).AtField("detect")
 		}
 	}
 	s := &Set{}
@@ -50,11 +50,12 @@ func New(names, patterns []string) (*Set, error) {
 	for _, pattern := range patterns {
 		re, err := regexp.Compile(pattern)
 		if err != nil {
-			return nil, fault.New(fault.Invalid, "invalid pattern %q: %v", pattern, err)
+			return nil, fault.New(fault.Invalid, "invalid pattern %q: %v", pattern, err).AtField("patterns")
 		}
 		tree, err := syntax.Parse(pattern, syntax.Perl)
 		if err != nil || matchesEmpty(tree) {
 			return nil, fault.New(fault.Invalid, "invalid pattern %q: must not match the empty string", pattern).
+				AtField("patterns").
 				WithHint("require at least one character, for example with + instead of *")
 		}
 		parsed = append(parsed, newPattern(re, tree, maxTables/len(patterns)))

@@ -47,6 +47,7 @@ func (f *Firewall) Enforceable(ctx context.Context, list *record.Firewall) error
 		return err
 	}
 	return fault.New(fault.Invalid, "mcpraft listens only on tcp, so the operating system must enforce %s, but these nodes do not report an nftables file: %s", formatRuleNumbers(foreign), strings.Join(lacking, ", ")).
+		WithStep(fault.StepConfigure).
 		WithHint("set firewall.nft_file in the configuration of every node, do a rolling restart, and configure each system to load that file; or remove the udp and icmp rules")
 }
 

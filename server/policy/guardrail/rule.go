@@ -82,7 +82,7 @@ func parseAll[T any](texts []string, parse func(string) (T, error)) (list []T) {
 // Check reports the errors in spec that the state machine cannot detect.
 func Check(spec *record.Guardrail) error {
 	if err := condition.Check(spec.When, true); err != nil {
-		return err
+		return fault.As(err).Clone().AtField("when")
 	}
 	if spec.Detects() {
 		if _, err := detect.New(spec.Detect, spec.Patterns); err != nil {
@@ -90,16 +90,22 @@ func Check(spec *record.Guardrail) error {
 		}
 	}
 	if u, err := url.Parse(spec.Notify); holdsSecret(spec.Notify) || err == nil && spec.NotifiesChat() && u.Hostname() == "hooks.slack.com" {
-		return fault.New(fault.Invalid, "invalid notify: the URL is a secret, and viewers can read guardrails").
+		return fault.InvalidField("notify", "the URL is a secret, and viewers can read guardrails").
 			WithHint("store the URL with mcpraft credentials add NAME --value-file FILE, and use --notify-url-credential NAME instead of --notify")
 	}
-	for _, address := range []string{spec.Webhook, spec.AuthZEN} {
-		if holdsSecret(address) {
-			return fault.New(fault.Invalid, "invalid URL %s: must not contain a secret, because viewers can read guardrails", redact.Listed(address)).
-				WithHint("remove the secret, and authenticate with --credential")
-		}
+	if err := checkPublicURL("webhook", spec.Webhook); err != nil {
+		return err
 	}
-	return nil
+	return checkPublicURL("authzen", spec.AuthZEN)
+}
+
+func checkPublicURL(field, address string) error {
+	if !holdsSecret(address) {
+		return nil
+	}
+	return fault.New(fault.Invalid, "invalid URL %s: must not contain a secret, because viewers can read guardrails", redact.Listed(address)).
+		AtField(field).
+		WithHint("remove the secret, and authenticate with --credential")
 }
 
 func holdsSecret(address string) bool { return redact.Listed(address) != address }

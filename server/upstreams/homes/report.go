@@ -126,7 +126,9 @@ func (s *Store) accept(ctx context.Context, f *record.Files) error {
 	home := s.path(f.ID)
 	u, c := s.upstream(ctx, f.ID.Alias)
 	if c.Path == "" && !u.Disabled {
-		return fault.New(fault.Unsupported, "node %s cannot run the command %q", s.c.Self, u.Command).WithHint("add it to upstreams.commands in that node's configuration")
+		return fault.New(fault.Unsupported, "node %s cannot run the command %q", s.c.Self, u.Command).
+			WithStep(fault.StepAddCommand).
+			WithHint("add it to upstreams.commands in that node's configuration")
 	}
 	m := marker{User: f.ID.User, Written: f.Written}
 	for _, p := range namedPaths(&c, true) {

@@ -248,7 +248,7 @@ func (t *Trials) install(ctx context.Context, run *trial) (in *installation, loc
 		in, err = t.installer.install(ctx, record.InstallationID(u.Command, record.OperationSetOf(lock).Digest), &run.runner, run.runtime, lock, &run.progress)
 	}
 	if err != nil {
-		return nil, nil, fault.New(fault.Invalid, "%v", err).WithHint("%s", hint)
+		return nil, nil, fault.New(fault.Invalid, "%v", err).WithStep(fault.StepConfigure).WithHint("%s", hint)
 	}
 	return in, lock, nil
 }

@@ -221,6 +221,8 @@ func noNodeError(command string, offered int) *fault.Error {
 	}
 	if offered == 0 {
 		return fault.New(fault.Unsupported, "no node has the command %q", command).
+			WithReason(fault.ReasonNoCommand).
+			WithStep(fault.StepAddCommand).
 			WithHint("add it to upstreams.commands in the configuration of each node that should run it")
 	}
 	return fault.New(fault.Unavailable, "no other node with the command %q is available", command).After(time.Second)

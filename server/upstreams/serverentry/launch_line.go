@@ -62,7 +62,7 @@ func IsLaunch(program []string) bool {
 func ParseLaunch(program []string) (*Launch, error) {
 	registry, words := cutLauncher(program)
 	if registry == "" {
-		return nil, unconvertible("it must start with npx or uvx", fixedCommandHint)
+		return nil, needsFixedCommand("it must start with npx or uvx", fixedCommandHint)
 	}
 	flags, words, err := cutFlags(valueFlags[registry], words)
 	switch {
@@ -71,7 +71,7 @@ func ParseLaunch(program []string) (*Launch, error) {
 	case len(words) == 0:
 		return nil, unconvertible("it names no package or program", "copy the whole line, as in: npx -y example-mcp")
 	case len(flags["--package"]) > 1:
-		return nil, unconvertible("it names several packages", fixedCommandHint)
+		return nil, needsFixedCommand("it names several packages", fixedCommandHint)
 	}
 	l, target := NewLaunch(), words[0]
 	l.Args = slices.Clone(words[1:])
@@ -129,7 +129,7 @@ func (l *Launch) setPackage(registry, target string) error {
 	}
 	p, err := record.ParsePackage(registry + ":" + target)
 	if err != nil || archiveName.MatchString(p.Name) {
-		return unconvertible("its package must be a name in npm or PyPI, and not a Git repository, URL or path", "use the published package, or "+fixedCommandHint)
+		return needsFixedCommand("its package must be a name in npm or PyPI, and not a Git repository, URL or path", "use the published package, or "+fixedCommandHint)
 	}
 	bin, version, _ := strings.Cut(l.Bin, "@") // an entry pins the program instead of the package
 	if registry == record.RegistryNPM && l.Bin != "" && bin == "" {
@@ -141,6 +141,11 @@ func (l *Launch) setPackage(registry, target string) error {
 }
 
 const fixedCommandHint = "install the program on the nodes, add it to upstreams.commands in their configuration, and use --command NAME"
+
+// needsFixedCommand is like unconvertible, for a hint that includes fixedCommandHint.
+func needsFixedCommand(reason, hint string) error {
+	return fault.As(unconvertible(reason, hint)).WithStep(fault.StepAddCommand)
+}
 
 func unconvertible(reason, hint string) error {
 	return fault.New(fault.Invalid, "cannot convert the line to a package: %s", reason).WithHint("%s", hint)

@@ -61,6 +61,7 @@ func (m *Manager) Configure(ctx context.Context, s Setup, old *record.Credential
 	redirect := m.CallbackURL(s.Alias)
 	if oauth.CheckURL(redirect) != nil {
 		return c, fault.New(fault.Unsupported, "cannot use %s as a redirect URI: providers require HTTPS", redirect).
+			WithStep(fault.StepConfigure).
 			WithHint("set auth.public_url on every node to the HTTPS URL at which users reach the MCP port")
 	}
 	if s.TokenURL != "" {
@@ -147,7 +148,7 @@ func (m *Manager) obtainClient(ctx context.Context, s Setup, server *oauth.Serve
 		return oauth.Client{ID: m.Link(s.Alias) + "/client.json", AuthMethod: oauth.AuthNone}, nil
 	case record.RegistrationDynamic:
 	default:
-		return given, fault.New(fault.Invalid, "invalid registration %.40q: must be preregistered, cimd or dynamic", l.Registration)
+		return given, fault.New(fault.Invalid, "invalid registration %.40q: must be preregistered, cimd or dynamic", l.Registration).AtField("login.registration")
 	}
 	if l.RegisterURL = server.RegisterURL; l.RegisterURL == "" {
 		return given, fault.New(fault.Unsupported, "issuer %s does not support dynamic client registration", l.Issuer).

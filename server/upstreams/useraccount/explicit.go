@@ -33,7 +33,7 @@ func (m *Manager) explicitLogin(ctx context.Context, s Setup, old *record.Creden
 
 func checkEndpoints(s Setup) error {
 	if s.AuthorizeURL == "" {
-		return fault.New(fault.Invalid, "invalid token_url: kind login takes one only with login.authorize_url").
+		return fault.InvalidField("token_url", "kind login takes one only with login.authorize_url").
 			WithHint("set both for a REST API without OAuth metadata; otherwise, choose the provider with login.issuer")
 	}
 	for _, address := range []string{s.AuthorizeURL, s.TokenURL} {

@@ -82,7 +82,7 @@ func (m *Manager) configureIDJAG(ctx context.Context, s Setup, old *record.Crede
 		return c, err
 	}
 	if slices.ContainsFunc(s.Params, func(param string) bool { return strings.HasPrefix(param, "audience=") }) {
-		return c, fault.New(fault.Invalid, "invalid audience: the audience of an ID-JAG is the server's authorization server").WithHint("to choose that server, use --issuer")
+		return c, fault.InvalidField("audience", "the audience of an ID-JAG is the server's authorization server").WithHint("to choose that server, use --issuer")
 	}
 	p := &oauth.Provider{Server: &oauth.Server{Issuer: cmp.Or(s.Issuer, Undiscovered), TokenURL: Undiscovered}, Resource: s.Resource, Scopes: s.Scopes}
 	pinned := old.UsesIDJAG() && strings.TrimSuffix(cmp.Or(s.Issuer, old.Login.Issuer), "/") == strings.TrimSuffix(old.Login.Issuer, "/")
@@ -106,7 +106,7 @@ func (m *Manager) configureIDJAG(ctx context.Context, s Setup, old *record.Crede
 			p.Scopes = old.Scopes
 		}
 	case s.URL == "":
-		return c, fault.New(fault.Invalid, "invalid login.server_url: is required to find the authorization server").WithHint("upgrade the CLI, or send the URL of the upstream")
+		return c, fault.InvalidField("login.server_url", "is required to find the authorization server").WithHint("upgrade the CLI, or send the URL of the upstream")
 	}
 	if err := checkScopeCount(p.Scopes); err != nil {
 		return c, err

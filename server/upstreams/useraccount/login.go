@@ -310,7 +310,7 @@ func (m *Manager) SaveKey(ctx context.Context, t *Target, key string, propose Pr
 	case t.Credential.Kind != record.CredentialKey:
 		return fault.New(fault.Invalid, "upstream %s does not take an API key", t.Upstream.Alias).WithHint("log in without a key")
 	case key == "" || len(key) > oauth.MaxTokenBytes || strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r >= 0x7f }):
-		return fault.New(fault.Invalid, "invalid API key: must be one line of 1 to %d printable ASCII characters", oauth.MaxTokenBytes)
+		return fault.New(fault.Invalid, "invalid API key: must be one line of 1 to %d printable ASCII characters", oauth.MaxTokenBytes).AtField("key")
 	}
 	if err := m.countChange(t.User); err != nil {
 		return err

@@ -39,7 +39,7 @@ const maxConsoleURL = 256
 func ConsoleURL(text string, adminAddrs []string) (string, error) {
 	u, err := url.Parse(text)
 	if err != nil || len(text) > maxConsoleURL || u.User != nil || strings.ContainsAny(text, `?#\`) || !strings.HasSuffix(u.EscapedPath(), "/console/") {
-		return "", fault.New(fault.Invalid, "invalid console: must be a URL of at most %d bytes that ends in /console/, without a user, query or fragment", maxConsoleURL).
+		return "", fault.InvalidField("console", "must be a URL of at most %d bytes that ends in /console/, without a user, query or fragment", maxConsoleURL).
 			WithHint("use a URL such as http://127.0.0.1:7441/console/, or use port instead")
 	}
 	loopback := strings.EqualFold(u.Hostname(), "localhost") || net.ParseIP(u.Hostname()).IsLoopback()
@@ -48,7 +48,7 @@ func ConsoleURL(text string, adminAddrs []string) (string, error) {
 	if u.Scheme == "http" && loopback || u.Scheme == "https" && (loopback || member) {
 		return u.String(), nil
 	}
-	return "", fault.New(fault.Invalid, "invalid console: must be on loopback, or use https at the admin address of a cluster member").
+	return "", fault.InvalidField("console", "must be on loopback, or use https at the admin address of a cluster member").
 		WithHint("open the console at a node's advertised admin address, or use port instead")
 }
 
@@ -105,7 +105,7 @@ func (m *Manager) OpenAttempt(text string) (*Attempt, error) {
 	}
 	a := new(Attempt)
 	if err != nil || json.Unmarshal(plain, a) != nil {
-		return nil, fault.New(fault.Invalid, "invalid attempt: this cluster did not issue it").WithHint("start the login again")
+		return nil, fault.InvalidField("attempt", "this cluster did not issue it").WithHint("start the login again")
 	}
 	return a, nil
 }

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -63,9 +62,9 @@ func (d *Document) Decode(a *App, path string, limit int64, into any) error {
 	}
 	e := strictyaml.Fault(d.Path, err)
 	switch {
-	case strings.Contains(e.Message, "starts with *"):
+	case errors.Is(err, strictyaml.ErrUnknownAlias):
 		e.Hint = "put it in quotes, as in " + d.Star
-	case strings.Contains(e.Message, "] must be a mapping"):
+	case errors.Is(err, strictyaml.ErrItemNotMapping):
 		e.Hint = "write each item as " + d.Item
 	case e.Hint == "":
 		e.Hint = d.Help + " shows an example"

@@ -234,6 +234,7 @@ func (c *SavedContext) CheckAdminURLs(ctx context.Context, server string, urls [
 		return false, fault.New(fault.Unreachable, "cannot check the admin address at %s: %v", server, err).WithHint("try again; add --ca-file if that address has a private CA")
 	case check.Unknown != "":
 		return true, fault.New(fault.Invalid, "cannot use a sign-in at %.200s: it is not an admin address of the cluster at %s", check.Unknown, server).
+			WithStep(fault.StepConfigure).
 			WithHint("use --addr %s; an administrator can add other addresses to auth.sign_in.admin_urls", shell.Quote(check.Use))
 	}
 	return known, nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
@@ -70,9 +69,11 @@ func checkIssuer(ctx context.Context, e *Section, c *config.Config, i auth.Issue
 	default:
 		e.OK("issuer %s responds, and does not reject the client", i.Name)
 	}
-	for n := 0; signIn && n < len(warnings); n++ {
-		text, fix, _ := strings.Cut(warnings[n], "; ")
-		e.warn(fix, "issuer %s: %s", i.Name, text)
+	if !signIn {
+		return
+	}
+	for _, warning := range warnings {
+		e.warn(warning.Fix, "issuer %s: %s", i.Name, warning.Text)
 	}
 }
 

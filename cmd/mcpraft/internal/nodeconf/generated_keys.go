@@ -49,10 +49,12 @@ func ensureKeyFile(c *config.Config, log *slog.Logger) (string, error) {
 	}
 	if _, err := os.Stat(filepath.Join(c.Node.DataDir, "node.json")); err == nil {
 		return "", fault.New(fault.NotFound, "this node's key file %s is missing", file).
+			WithStep(fault.StepConfigure).
 			WithHint("restore it from a copy of the data directory, or set auth.key_file to the cluster's key file")
 	}
 	if err := durable.MkdirAll(durable.OS, c.Node.DataDir, 0o700); err != nil {
 		return "", fault.New(fault.Invalid, "cannot create the data directory: %w", err).
+			WithStep(fault.StepConfigure).
 			WithHint("create it for the user who runs the node, or set node.data_dir to another directory")
 	}
 	_, err := NewKey(file, seal.AESGCM.String(), false)

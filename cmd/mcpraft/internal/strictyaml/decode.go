@@ -139,7 +139,11 @@ func (r Rules) noValue(n *Node, key string) error {
 
 func (r Rules) mapping(n *Node, v reflect.Value) error {
 	if n.Kind != Map {
-		return mismatch(n, "a mapping of keys to values")
+		err := mismatch(n, "a mapping of keys to values")
+		if strings.HasSuffix(n.Path, "]") {
+			err.kind = ErrItemNotMapping
+		}
+		return err
 	}
 	if v.Kind() == reflect.Map {
 		v.Set(reflect.MakeMap(v.Type()))
@@ -268,7 +272,7 @@ func invalid(n *Node, err error) error {
 	return n.errorf("", "invalid %s: %v", n.name(), err)
 }
 
-func mismatch(n *Node, want string) error {
+func mismatch(n *Node, want string) *Error {
 	return n.errorf(oddSpaceHint(n.Text), "%s must be %s, not %s", n.name(), want, describe(n))
 }
 

@@ -13,7 +13,18 @@ type Error struct {
 	Position
 	Message string
 	Hint    string // what to write instead; may be empty
+
+	kind error // one of the Err variables, or nil
 }
+
+// Errors for which a caller can give a better hint.
+var (
+	ErrUnknownAlias   = errors.New("the value starts with *, which YAML reads as an alias, and no anchor has that name")
+	ErrItemNotMapping = errors.New("an item of a list is not a mapping")
+)
+
+// Unwrap returns one of the Err variables, or nil.
+func (e *Error) Unwrap() error { return e.kind }
 
 func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Message) }
 

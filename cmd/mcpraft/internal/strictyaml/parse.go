@@ -116,11 +116,13 @@ func syntaxError(err error, text string) *Error {
 		return start.errorf(hint, "invalid YAML: %v", err)
 	}
 	mark, message, source := e.Mark, e.Message, cursor{text: text, at: start}
+	var kind error
 	switch {
 	case strings.HasPrefix(source.seek(Position{mark.Line, mark.Column}), "\t"):
 		message = "a tab is not allowed here"
 	case strings.HasPrefix(message, "unknown anchor"): // the library's message quotes the value
-		message = "the value starts with *, which YAML reads as an alias, and no anchor has that name"
+		kind = ErrUnknownAlias
+		message = kind.Error()
 	case e.ContextMark.Line == 0 || e.ContextMark.Line == mark.Line:
 	case strings.Contains(e.ContextMsg, "quoted scalar"), strings.Contains(e.ContextMsg, "simple key"):
 		mark = e.ContextMark // the scanner notices a missing quote or colon only later
@@ -130,7 +132,9 @@ func syntaxError(err error, text string) *Error {
 	if cause := pasteError(text, mark.Line); cause != nil {
 		return cause
 	}
-	return Position{max(mark.Line, 1), max(mark.Column, 1)}.errorf(hint, "invalid YAML: %s", message)
+	invalid := Position{max(mark.Line, 1), max(mark.Column, 1)}.errorf(hint, "invalid YAML: %s", message)
+	invalid.kind = kind
+	return invalid
 }
 
 func positionOf(y *yaml.Node) Position { return Position{max(y.Line, 1), max(y.Column, 1)} }

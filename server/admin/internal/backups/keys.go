@@ -44,7 +44,7 @@ func (h *Handlers) sealedHeads(ctx context.Context, _ *operation.Call, _ *operat
 func (h *Handlers) recordKit(ctx context.Context, c *operation.Call, r *adminapi.KitSpec) (adminapi.KitSpec, adminapi.Info, error) {
 	kit, err := seal.ParseKeyID(r.ID)
 	if err != nil {
-		return *r, adminapi.Info{}, fault.New(fault.Invalid, "invalid id: %v", err).WithHint("to verify the kit and record the result, run: mcpraft keys kit verify FILE")
+		return *r, adminapi.Info{}, fault.InvalidField("id", "%v", err).WithHint("to verify the kit and record the result, run: mcpraft keys kit verify FILE")
 	}
 	return *r, adminapi.Info{}, h.KeyManager.NoteKit(ctx, c.Caller.Principal, kit)
 }

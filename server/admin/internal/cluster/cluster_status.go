@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/identity/users"
 	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
@@ -83,12 +84,21 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 	dropAlarms(&view, view.Leader, raftnode.AlarmSettings)
 	view.Attention = append(append(view.Attention, settings...), signIns...)
 	for i, p := range view.Attention {
+		if slices.Contains(settingAlarms, p.Name) {
+			view.Attention[i].Step = string(fault.StepConfigure)
+		}
 		if p.Node == here.Node && p.Name == "not_ready" && passed(h.Observer.Checks(adminapi.Readyz)) {
 			view.Attention[i].NextStep = "It still passes /readyz and serves calls, so leave it in the load balancer. " + p.NextStep
 		}
 	}
 	view.Summarize()
 	return view, info, nil
+}
+
+// settingAlarms are the alarms whose next step changes the configuration of the nodes.
+var settingAlarms = []string{
+	raftnode.AlarmSettings, raftnode.AlarmFirewall, raftnode.AlarmCacheRedis, raftnode.AlarmSignInClient,
+	users.AlarmUnknown, users.AlarmIssuer,
 }
 
 // dropAlarms removes the entries for the named alarms of a node.

@@ -80,7 +80,7 @@ func (h *Handlers) debug(ctx context.Context, c *operation.Call, r *adminapi.Deb
 	case r.Seconds != 0 && r.Part != "cpu":
 		return none, adminapi.Info{}, fault.New(fault.Invalid, "seconds applies only to cpu, not to %s", r.Part).WithHint("omit seconds")
 	case r.Seconds > adminapi.MaxProfileSeconds:
-		return none, adminapi.Info{}, fault.New(fault.Invalid, "invalid seconds %d: must be at most %d", r.Seconds, adminapi.MaxProfileSeconds)
+		return none, adminapi.Info{}, fault.InvalidValue("seconds", "%d: must be at most %d", r.Seconds, adminapi.MaxProfileSeconds)
 	}
 	info, err := diagnosticInfo(ctx, c, r.ReadOptions)
 	if err != nil {

@@ -20,10 +20,10 @@ func (h *Handlers) logs(ctx context.Context, c *operation.Call, r *adminapi.Logs
 	case r.Limit == 0:
 		q.MaxLines = adminapi.DefaultNodeLogLines
 	case r.Limit > adminapi.MaxNodeLogLines:
-		return none, adminapi.Info{}, fault.New(fault.Invalid, "invalid limit %d: a node retains at most %d lines", r.Limit, adminapi.MaxNodeLogLines)
+		return none, adminapi.Info{}, fault.InvalidValue("limit", "%d: a node retains at most %d lines", r.Limit, adminapi.MaxNodeLogLines)
 	}
 	if words := []string{"debug", "info", "warn", "error"}; r.Level != "" && !slices.Contains(words, r.Level) {
-		return none, adminapi.Info{}, fault.New(fault.Invalid, "invalid level %q: must be one of %s", r.Level, strings.Join(words, ", "))
+		return none, adminapi.Info{}, fault.InvalidValue("level", "%q: must be one of %s", r.Level, strings.Join(words, ", "))
 	}
 	if r.Level != "" {
 		_ = q.Level.UnmarshalText([]byte(r.Level)) // validated above

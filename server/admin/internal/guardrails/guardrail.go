@@ -60,7 +60,7 @@ func (h *Handlers) taints(ctx context.Context, c *operation.Call, r *adminapi.Ta
 	}
 	behind, err := base64.RawURLEncoding.DecodeString(r.After)
 	if err != nil {
-		return none, info, fault.New(fault.Invalid, "invalid after: must be the value of next in the previous page")
+		return none, info, fault.InvalidField("after", "must be the value of next in the previous page")
 	}
 	return operation.List(ctx, c, r.ReadOptions, r.Limit, func(view *fsm.View) iter.Seq2[record.Taints, error] {
 		return view.TaintedCallers(0, user, string(behind))
@@ -82,7 +82,10 @@ func (h *Handlers) removeTaints(ctx context.Context, c *operation.Call, r *admin
 	case err != nil:
 		return removed, info, err
 	case user == nil:
-		return removed, info, fault.New(fault.Invalid, "invalid request: user is missing").WithHint("to see the users, run: mcpraft guardrails taints")
+		return removed, info, fault.New(fault.Invalid, "invalid request: user is missing").
+			AtField("user").
+			WithReason(fault.ReasonMissing).
+			WithHint("to see the users, run: mcpraft guardrails taints")
 	}
 	view, info, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {

@@ -13,7 +13,10 @@ import (
 
 func (h *Handlers) testGuardrails(ctx context.Context, c *operation.Call, r *adminapi.GuardrailTestRequest) (test adminapi.GuardrailTest, info adminapi.Info, err error) {
 	if r.On == "" {
-		return test, info, fault.New(fault.Invalid, "invalid test: on is missing").WithHint("name one tool, such as crm__search")
+		return test, info, fault.New(fault.Invalid, "invalid test: on is missing").
+			AtField("on").
+			WithReason(fault.ReasonMissing).
+			WithHint("name one tool, such as crm__search")
 	}
 	n, err := h.Names.NewResolver(ctx, c)
 	if err != nil {
@@ -24,7 +27,7 @@ func (h *Handlers) testGuardrails(ctx context.Context, c *operation.Call, r *adm
 		return test, info, operation.WithField("on", err)
 	}
 	if operation.PermissionOf[on.What] == "" || !on.One() {
-		return test, info, fault.New(fault.Invalid, "invalid on %.80q: must be one tool, prompt or resource", r.On).WithHint("to see the tools, run: mcpraft tools ls")
+		return test, info, fault.InvalidValue("on", "%.80q: must be one tool, prompt or resource", r.On).WithHint("to see the tools, run: mcpraft tools ls")
 	}
 	var arguments []byte
 	if on.What == record.PatternTool {
@@ -64,7 +67,7 @@ func sampleMessages(on record.Pattern, arguments, result []byte) (request, respo
 	params, id := mcp.WithField(nil, mcp.Quote(on.Name), member), mcp.NumberID(1)
 	if len(arguments) > 0 {
 		if arguments = strictjson.Compact(arguments); arguments[0] != '{' {
-			return nil, nil, fault.New(fault.Invalid, "invalid arguments: must be a JSON object")
+			return nil, nil, fault.InvalidField("arguments", "must be a JSON object")
 		}
 		params = mcp.WithField(params, arguments, "arguments")
 	}

@@ -37,7 +37,8 @@ func (n *Resolver) checkGroup(field string, s record.Subject) error {
 		if example.Name = strings.TrimRight(path, "/*."); !exchange.IsPath(example.Name) || strings.ContainsAny(example.Name, "*.") {
 			example.Name = "/PATH"
 		}
-		return fault.New(fault.Invalid, "%s: invalid group %.80q: no user has that group, and a group's name is not a pattern", field, s.Name).
+		invalid := fault.New(fault.Invalid, "invalid group %.80q: no user has that group, and a group's name is not a pattern", s.Name).
 			WithHint("name each group; for a group's path with its subgroups, write %s", shell.Quote(n.Short(example.String()+exchange.Subgroups)))
+		return fault.At(field, invalid)
 	})
 }

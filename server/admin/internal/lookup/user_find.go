@@ -25,7 +25,10 @@ const (
 	maxRulesListed = 1000
 )
 
-var ErrNoUser = fault.New(fault.Invalid, "invalid request: user is missing").WithHint("to see the users, run: mcpraft users ls")
+var ErrNoUser = fault.New(fault.Invalid, "invalid request: user is missing").
+	AtField("user").
+	WithReason(fault.ReasonMissing).
+	WithHint("to see the users, run: mcpraft users ls")
 
 func ErrUnknownUser(text string) *fault.Error {
 	return fault.New(fault.NotFound, "user %.100q not found", text).WithHint("to search the users, run: mcpraft users ls %s", shell.Quote(text[strings.Index(text, "#")+1:]))
@@ -149,7 +152,7 @@ func (n *Resolver) errAmbiguous(text string, found []record.Principal) error {
 	for _, p := range found[:min(len(found), operation.MaxNamed)] {
 		ids = append(ids, n.ShortID(p))
 	}
-	return fault.New(fault.Invalid, "invalid user %.100q: it matches several users, such as %s", text, strings.Join(ids, ", ")).
+	return fault.InvalidValue("user", "%.100q: it matches several users, such as %s", text, strings.Join(ids, ", ")).
 		WithHint("use one ID; to see them all, run: mcpraft users ls %s", shell.Quote(text))
 }
 
@@ -168,7 +171,7 @@ func (ns *Names) ProviderUser(ctx context.Context, c *operation.Call, text strin
 	case user == nil:
 		return none, ErrNoUser
 	case auth.Reserved(user.Issuer) || user.Validate() != nil || ns.IssuerName(user.Issuer) == "" && auth.CheckURL(user.Issuer) != nil:
-		return none, fault.New(fault.Invalid, "invalid user %.100q: must be a user of an identity provider", text).
+		return none, fault.InvalidValue("user", "%.100q: must be a user of an identity provider", text).
 			WithHint("to see the users, run: mcpraft users ls; to see the API tokens, run: mcpraft token ls")
 	}
 	return *user, nil

@@ -80,7 +80,7 @@ func (n *Resolver) CheckOneMeaning(literal record.Principal, owners []record.Pri
 			return err
 		}
 		other := strings.TrimPrefix(n.Short(others[0]), string(record.SubjectUser)+":")
-		return fault.New(fault.Invalid, "invalid user %.100q: it can mean %s or %s, and both are in use", literal.Subject, literal, other).
+		return fault.InvalidValue("user", "%.100q: it can mean %s or %s, and both are in use", literal.Subject, literal, other).
 			WithHint("replace it with %s for the identity of API tokens (in the API, also set literal_user), or with %s for the provider's user", shell.Quote(literal.String()), shell.Quote(other))
 	})
 }

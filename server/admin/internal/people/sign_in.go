@@ -46,7 +46,7 @@ func (h *Handlers) signInUser(ctx context.Context, c *operation.Call, text strin
 		return nil, err
 	}
 	if fault.Of(err) == fault.Invalid || user != nil && (auth.CheckURL(user.Issuer) != nil && h.Names.IssuerName(user.Issuer) == "" || user.Subject == "*") {
-		return nil, fault.New(fault.Invalid, "invalid user %.100q: must be one user of an identity provider, as ISSUER#NAME", text).WithHint("to see the users, run: mcpraft auth sign-ins")
+		return nil, fault.InvalidValue("user", "%.100q: must be one user of an identity provider, as ISSUER#NAME", text).WithHint("to see the users, run: mcpraft auth sign-ins")
 	}
 	return user, err
 }
@@ -87,7 +87,10 @@ func (h *Handlers) signOut(ctx context.Context, c *operation.Call, r *adminapi.S
 	case r.All && r.ID != "":
 		return result, info, fault.New(fault.Invalid, "invalid request: all cannot be used with id")
 	case user == nil:
-		return result, info, fault.New(fault.Invalid, "invalid request: user is missing").WithHint("to see the users, run: mcpraft auth sign-ins")
+		return result, info, fault.New(fault.Invalid, "invalid request: user is missing").
+			AtField("user").
+			WithReason(fault.ReasonMissing).
+			WithHint("to see the users, run: mcpraft auth sign-ins")
 	}
 	view, info, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {

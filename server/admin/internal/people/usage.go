@@ -74,7 +74,7 @@ func (h *Handlers) usageUser(ctx context.Context, c *operation.Call, text string
 	}
 	subject, _ := record.ParseSubject(text)
 	if subject.Kind != record.SubjectUser {
-		return user, fault.New(fault.Invalid, "invalid user %.80q: must be a single user", text).WithHint("to find a user, run: mcpraft users ls")
+		return user, fault.InvalidValue("user", "%.80q: must be a single user", text).WithHint("to find a user, run: mcpraft users ls")
 	}
 	return subject.Principal(), nil
 }

@@ -27,7 +27,7 @@ const (
 func (h *Handlers) users(ctx context.Context, c *operation.Call, r *adminapi.UsersRequest) (none adminapi.Page[adminapi.User], info adminapi.Info, err error) {
 	behind, err := base64.RawURLEncoding.DecodeString(r.After)
 	if err != nil {
-		return none, info, fault.New(fault.Invalid, "invalid after %.40q: must be the next value of a previous page", r.After)
+		return none, info, fault.InvalidValue("after", "%.40q: must be the next value of a previous page", r.After)
 	}
 	if err := operation.CheckQuery(r.Query); err != nil {
 		return none, info, err

@@ -152,7 +152,9 @@ func (k *RestoredKeys) missing(ids []seal.KeyID) error {
 		return fault.New(fault.Precondition, "%s does not contain %s, which the cluster's key ring requires", k.Config.Auth.KeyFile, anyOf(ids)).
 			WithHint("copy the cluster's key file to that path%s", without)
 	}
-	return fault.New(fault.Precondition, "keys.root does not contain %s, which the cluster's key ring requires", anyOf(ids)).WithHint("add the key to keys.root%s", without)
+	return fault.New(fault.Precondition, "keys.root does not contain %s, which the cluster's key ring requires", anyOf(ids)).
+		WithStep(fault.StepConfigure).
+		WithHint("add the key to keys.root%s", without)
 }
 
 // Settle ensures that the root keys open the key ring in the restored state. If needed, it reseals

@@ -47,6 +47,7 @@ func (f *destinationFlags) history(ctx context.Context, a *cli.App, looks bool) 
 	f.pitr = c.PITR
 	if c.Backup.Destination.Type == "none" {
 		return nil, fault.New(fault.Invalid, "no backup destination is configured").
+			WithStep(fault.StepConfigure).
 			WithHint("pass a node's configuration with --config, or set backup.destination with --set")
 	}
 	var b snapshot.Backups
@@ -148,9 +149,12 @@ func findHistory(ctx context.Context, b snapshot.Backups, name string, look func
 			names = append(names, h.Name())
 		}
 		return nil, fault.New(fault.NotFound, "%s contains no backups of cluster %s, only of %s: %s", b.Store, name, strings.Join(names, ", "), describeClusters(others)).
+			WithStep(fault.StepConfigure).
 			WithHint("set cluster.name, or select a cluster with --cluster-id")
 	}
-	return nil, fault.New(fault.NotFound, "%s contains no backups of any cluster", b.Store).WithHint("check that backup.destination is the destination that the nodes used, and that it is mounted")
+	return nil, fault.New(fault.NotFound, "%s contains no backups of any cluster", b.Store).
+		WithStep(fault.StepConfigure).
+		WithHint("check that backup.destination is the destination that the nodes used, and that it is mounted")
 }
 
 func describeClusters(list []*recovery.History) string {

@@ -128,6 +128,7 @@ one unless you pass --host. A node reloads its certificate files when they chang
 			ca, err := peer.LoadCA(filepath.Join(dir, CACertFile), filepath.Join(dir, caKeyFile))
 			if errors.Is(err, fs.ErrNotExist) {
 				return fault.New(fault.Invalid, "no certificate authority found in %s", dir).
+					WithStep(fault.StepReplaceCA).
 					WithHint("create a CA with mcpraft cluster cert init, or specify its directory with --dir")
 			}
 			if err != nil {

@@ -158,7 +158,9 @@ Data older than the latest backup and not sealed for the kit is counted, but is 
 					return err
 				}
 				if !trial.Good {
-					return fault.New(fault.Integrity, "kit %s cannot decrypt all of the cluster's data", trial.Kit).WithHint("%s", trial.hint())
+					return fault.New(fault.Integrity, "kit %s cannot decrypt all of the cluster's data", trial.Kit).
+						WithStep(fault.StepConfigure).
+						WithHint("%s", trial.hint())
 				}
 				_, err = c.NoteKit(ctx, &adminapi.KitSpec{ID: trial.Kit})
 				return err

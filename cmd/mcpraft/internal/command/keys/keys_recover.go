@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -79,10 +78,11 @@ func recoverKeys(ctx context.Context, c *config.Config, kit *seal.Kit) (done rec
 	roots := set.Ring()
 	if roots.Empty() {
 		return done, fault.New(fault.Invalid, "the configuration has no root key to replace the lost keys").
+			WithStep(fault.StepConfigure).
 			WithHint("create a key with mcpraft keys generate FILE, add it to keys.root, and pass the configuration with --config")
 	}
 	o, err := raftnode.OpenOffline(raftnode.OfflineConfig{Dir: c.Node.DataDir, Roots: roots.OpeningKit(kit)})
-	if fault.Of(err) == fault.Forbidden && strings.Contains(err.Error(), atrest.KeysFile) {
+	if fault.ReasonOf(err) == fault.ReasonLocked {
 		return done, fault.New(fault.Forbidden, "%v", err).WithHint("%v is not among these keys: pass the matching kit, or restore a backup", kit)
 	}
 	if err != nil {
@@ -127,6 +127,7 @@ func ringGrants(o *raftnode.Offline, with seal.Ring) (grants []byte, err error) 
 	}
 	if err != nil {
 		return nil, fault.New(fault.Forbidden, "cannot decrypt this node's key ring: %v", err).
+			WithStep(fault.StepConfigure).
 			WithHint("pass the kit that was set in keys.recovery_file; without it, restore a backup with --new-keys, which discards API tokens and upstream credentials")
 	}
 	return grants, nil

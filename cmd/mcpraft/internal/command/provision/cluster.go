@@ -72,7 +72,9 @@ func loadCluster(file string) (_ *cluster, err error) {
 		}
 	}
 	if len(c.nodes) == 0 {
-		return nil, fault.New(fault.Invalid, "%s has no nodes", file).WithHint("list every node in cluster.join, as HOST:7442")
+		return nil, fault.New(fault.Invalid, "%s has no nodes", file).
+			WithStep(fault.StepConfigure).
+			WithHint("list every node in cluster.join, as HOST:7442")
 	}
 	return c, nil
 }

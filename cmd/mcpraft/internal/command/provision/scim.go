@@ -30,9 +30,11 @@ func (c *cluster) withSCIM(name string) (*cluster, error) {
 		return c, nil
 	case c.config.Auth.PublicURL == "":
 		return nil, fault.New(fault.Precondition, "cannot enable SCIM: the cluster has no public URL for the provider to call").
+			WithStep(fault.StepConfigure).
 			WithHint("set auth.public_url in %s to the load balancer's URL, and repeat this command", sharedFile)
 	case oauth.IsEntraTenant(i.Issuer) && i.Claims.Subject != "oid": // init does not change it, because users get new IDs
 		return nil, fault.New(fault.Precondition, "cannot enable SCIM: Entra ID identifies users by oid, but issuer %s uses another claim", name).
+			WithStep(fault.StepConfigure).
 			WithHint("set auth.issuers.%s.claims.subject to oid in %s, and repeat this command; users then get new IDs, and mcpraft status names the affected rules", name, sharedFile)
 	}
 	return c.withEntry(bundle.Dir+"/"+name+".scim.secret", "auth", "issuers", name, "scim", "token_file")
