@@ -66,7 +66,8 @@ func (f *fakeCluster) fakeAccess(handle func(string, bool, fakeHandler)) {
 	})
 	handle("PUT /v1/tokens/{name}/roles", true, func(r *http.Request) (any, error) {
 		t, exists := f.tokens[r.PathValue("name")]
-		if err := match(r, "token "+t.Name, exists, t.Revision); err != nil {
+		unconditional := exists && r.Header.Get(adminapi.HeaderIfMatch) == ""
+		if err := match(r, "token "+t.Name, exists, t.Revision); err != nil && !unconditional {
 			return nil, err
 		}
 		var body adminapi.TokenRoles

@@ -40,7 +40,8 @@ func ChangedFields(settings *pflag.FlagSet, spec record.Spec, renamed map[string
 // not nil, PutFields returns incomplete.
 func PutFields(ctx context.Context, a *cli.App, c *adminapi.Client, k *record.Kind, name string, ifRevision uint64, changes Fields, incomplete error) error {
 	return cli.RetryConflicts(ifRevision, func() error {
-		old, _, err := c.Object(ctx, k, name, adminapi.ReadOptions{})
+		old, info, err := c.Object(ctx, k, name, adminapi.ReadOptions{})
+		_, err = cli.DryRunChange(k.Name+" "+name, old.Revision, ifRevision, info, err)
 		if fault.Of(err) == fault.NotFound && ifRevision == 0 {
 			if incomplete != nil {
 				return incomplete

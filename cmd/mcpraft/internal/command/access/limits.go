@@ -123,7 +123,8 @@ func putLimit(ctx context.Context, a *cli.App, c *adminapi.Client, cmd *cobra.Co
 func limitRequest(ctx context.Context, c *adminapi.Client, cmd *cobra.Command, name string, ifRevision uint64, given *adminapi.LimitSpec) (*adminapi.PutLimitRequest, error) {
 	changed := cmd.Flags().Changed
 	r := &adminapi.PutLimitRequest{WriteOptions: cli.IdempotentWrite(), Name: name}
-	_, _, err := c.Limit(ctx, &adminapi.LimitRequest{Name: name})
+	old, info, err := c.Limit(ctx, &adminapi.LimitRequest{Name: name})
+	_, err = cli.DryRunChange("limit "+name, old.Revision, ifRevision, info, err)
 	if fault.Of(err) == fault.NotFound && ifRevision == 0 {
 		if !changed("limit") || !changed("window") {
 			return nil, cli.UsageError(cmd, fmt.Errorf("--limit and --window are required to create rate limit %s", name))
