@@ -47,7 +47,6 @@ export const token = {
 	omit: (old) => ['hash', 'keep_secret', 'expires', 'user', ...(old ? ['admin', 'scopes', 'client_id', 'sessions'] : [])],
 	load: (name) => get(path`/v1/tokens/${name}`).then((stored) => ({ ...stored, roles: stored.roles?.map((held) => withChoice(held)) })),
 	async save({ name, spec: { holder, ...spec }, old }) {
-		if (old?.spec.roles && !spec.roles) throw new APIError('roles: keep at least one role, because a token without one is not restricted', { code: 'invalid', hint: 'To end its access, revoke the token.' });
 		if (old) return call('PUT', path`/v1/tokens/${name}/roles`, { body: spec, revision: old.revision });
 		return call('POST', '/v1/tokens', { body: { name, user: userOf(holderOf(holder)), literal_user: holderOf(holder)?.startsWith('mcpraft#') || undefined, ...spec } }).catch((error) => {
 			throw /^invalid user/.test(error.message) ? new APIError(`holder: ${error.original}`, { code: error.code, hint: 'Select a person from the list.' }) : error;
