@@ -35,6 +35,10 @@
 //
 // Below fsm.MinVersion, execute rejects every write except those of checkMinVersion.
 //
+// The guard and the handler of a write read one view of the state until the write is proposed. A patch, and
+// a write that reads the revision that it requires, run again with their guard after a concurrent change.
+// Handlers have no loops for that; see operation.Call.RunPatched.
+//
 // No part of a rejected request is applied. Unknown parameters and fields, and headers that a route
 // would have to ignore, are rejected. Session IDs appear only as hashes in responses and logs.
 //
