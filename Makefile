@@ -83,6 +83,7 @@ GOLDEN = $(filter-out ./test/e2e/% ./test/proof/% ./test/chart/,$(sort $(dir $(a
 
 .PHONY: golden
 golden: ## rewrite golden files and the generated references, or only those in PKG; read the diff before you commit it
+	$(GO) generate ./server/adminapi
 	$(GO) test $(or $(PKG),$(GOLDEN)) -rewrite
 	cd test/chart && $(GO) test -run Copies -rewrite
 
@@ -102,7 +103,8 @@ format: bin/tools/gofumpt ## check that gofumpt would change nothing
 
 # Without a package argument, go test also prints the warnings of tests that pass.
 .PHONY: docs
-docs: ## check the links, indexes and references of the documentation, and warn about long pages
+docs: ## check the links, indexes and references of the documentation and the generated files, and warn about long pages
+	$(GO) test -run '^TestOutputsAreCurrent$$' ./test/internal/apigen
 	cd test/docs && $(GO) test
 
 .PHONY: arch

@@ -27,10 +27,19 @@ const (
 
 // A ToolOverride changes some tools of an upstream. All rules that select a tool apply, in any order.
 type ToolOverride struct {
-	Tools  []string            `cbor:"1,keyasint,omitempty" json:"tools"` // the upstream's names; * matches any text
-	Except []string            `cbor:"2,keyasint,omitempty" json:"except,omitempty"`
-	Set    map[string]JSONText `cbor:"3,keyasint,omitempty" json:"set,omitempty"`  // the value of each fixed argument; not secret
-	Hint   string              `cbor:"4,keyasint,omitempty" json:"hint,omitempty"` // replaces the tools' annotations
+	// The server's own tool names; * matches any text, except with the hint read_only.
+	Tools []string `cbor:"1,keyasint,omitempty" json:"tools" title:"Tools" schema:"minItems=1"`
+
+	// Tools that the rule does not apply to.
+	Except []string `cbor:"2,keyasint,omitempty" json:"except,omitempty" title:"Except"`
+
+	// Values that the gateway inserts into every call; a tool without such an argument is withheld.
+	//
+	// They are JSON values, and are not secret.
+	Set map[string]JSONText `cbor:"3,keyasint,omitempty" json:"set,omitempty" title:"Fixed arguments"`
+
+	// Empty retains the server's annotations.
+	Hint string `cbor:"4,keyasint,omitempty" json:"hint,omitempty" title:"Hint" enum:"read_only,destructive"`
 }
 
 // JSONText is a JSON value without white space. In JSON, it appears as that value.

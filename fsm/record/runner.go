@@ -15,8 +15,8 @@ const DetailPackage = "package"
 // A Runner is a command that installs and runs packages.
 type Runner struct {
 	Command       string   `cbor:"1,keyasint" json:"command"`
-	Packages      []string `cbor:"2,keyasint" json:"packages"`                                   // see ValidPackagePattern
-	ScopesSignals bool     `cbor:"3,keyasint,omitempty" json:"require_signal_scoping,omitempty"` // its sandbox requires signal scoping
+	Packages      []string `cbor:"2,keyasint" json:"packages"`                                   // the packages that it allows, such as `npm:@example/*`
+	ScopesSignals bool     `cbor:"3,keyasint,omitempty" json:"require_signal_scoping,omitempty"` // delegated administrators can use only such a runner
 }
 
 // Allows reports whether r runs the package.

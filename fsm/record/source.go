@@ -19,9 +19,14 @@ const (
 
 // A Source is a server that implements the MCP Registry API v0.1.
 type Source struct {
-	URL        string `cbor:"1,keyasint,omitempty" json:"url,omitempty"`
-	Credential string `cbor:"2,keyasint,omitempty" json:"credential,omitempty"`
-	Disabled   bool   `cbor:"3,keyasint,omitempty" json:"disabled,omitempty"`
+	// The base URL of a registry with the MCP Registry API v0.1.
+	URL string `cbor:"1,keyasint,omitempty" json:"url,omitempty" title:"URL"`
+
+	// The name of a stored credential to send to the registry.
+	Credential string `cbor:"2,keyasint,omitempty" json:"credential,omitempty" title:"Credential"`
+
+	// Send no requests. To disable the predefined source, use the name official.
+	Disabled bool `cbor:"3,keyasint,omitempty" json:"disabled,omitempty" title:"Disabled"`
 }
 
 // Validate implements Spec.

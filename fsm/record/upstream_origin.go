@@ -11,12 +11,27 @@ const MaxEntryText = 255
 // An UpstreamOrigin identifies the registry entry from which an upstream was added. It does not affect
 // calls, and holds no secrets.
 type UpstreamOrigin struct {
-	Source  string            `cbor:"1,keyasint,omitempty" json:"source,omitempty"` // "" for a file
-	Name    string            `cbor:"2,keyasint" json:"name"`
-	Version string            `cbor:"3,keyasint" json:"version"`
-	Digest  string            `cbor:"4,keyasint,omitempty" json:"digest,omitempty"`  // of the entry's remotes and packages
-	Variant string            `cbor:"5,keyasint,omitempty" json:"variant,omitempty"` // such as npm:tracker-mcp
-	Inputs  map[string]string `cbor:"6,keyasint,omitempty" json:"inputs,omitempty"`
+	// The source that is checked for updates; empty for a file.
+	Source string `cbor:"1,keyasint,omitempty" json:"source,omitempty" title:"Source"`
+
+	// The full name, such as com.example/tracker.
+	Name string `cbor:"2,keyasint" json:"name" title:"Entry" schema:"optional"`
+
+	// The pinned version of the entry.
+	Version string `cbor:"3,keyasint" json:"version" title:"Version" schema:"optional"`
+
+	// Detects a change to the remotes or packages of that version.
+	Digest string `cbor:"4,keyasint,omitempty" json:"digest,omitempty" title:"Digest"`
+
+	// The remote or package that an upgrade prefers.
+	//
+	// The type and target, such as `npm:tracker-mcp`.
+	Variant string `cbor:"5,keyasint,omitempty" json:"variant,omitempty" title:"Variant"`
+
+	// The public values that an upgrade reuses.
+	//
+	// Responses can replace a value with `(hidden)`. In a request, `(hidden)` retains the stored value.
+	Inputs map[string]string `cbor:"6,keyasint,omitempty" json:"inputs,omitempty" title:"Inputs"`
 }
 
 // Pinned returns a string that identifies the content of the entry.

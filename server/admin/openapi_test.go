@@ -11,7 +11,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 type description struct {
@@ -36,15 +35,9 @@ func TestEveryRouteIsDescribedAndNothingElse(t *testing.T) {
 	record.Kinds = nil // their routes have one common description
 	d, _ := openAPI(t)
 	var described []string
-	operations := map[string]bool{}
 	for path, item := range d.Paths {
-		for method, operation := range item {
-			if method == "parameters" {
-				continue
-			}
+		for method := range item {
 			described = append(described, strings.ToUpper(method)+" "+path)
-			id, _ := operation.(map[string]any)["operationId"].(string)
-			operations[id] = true
 		}
 	}
 	slices.Sort(described)
@@ -55,11 +48,6 @@ func TestEveryRouteIsDescribedAndNothingElse(t *testing.T) {
 	slices.Sort(served)
 	if !slices.Equal(described, served) {
 		t.Errorf("described and served routes differ\ndescribed: %q\nserved:    %q", described, served)
-	}
-	for _, o := range adminapi.Operations() {
-		if !operations[o.Name] {
-			t.Errorf("operation %s is not described", o.Name)
-		}
 	}
 }
 

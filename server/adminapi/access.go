@@ -10,9 +10,16 @@ import (
 
 // AccessSettings control how the access rules are applied.
 type AccessSettings struct {
-	Mode         string   `cbor:"10,keyasint" json:"mode"`                             // open, observe or enforce: how to treat MCP requests that no role allows
-	Disclose     bool     `cbor:"11,keyasint,omitempty" json:"disclose"`               // report denials as such; otherwise the resource appears not to exist
-	MaxStaleness Duration `cbor:"12,keyasint,omitempty" json:"max_staleness,omitzero"` // a node that lost contact with the leader for longer denies requests; in a document, 0 means 5m
+	// Whether to allow, record or deny MCP requests that no role allows.
+	//
+	// `open` skips the check.
+	Mode string `cbor:"10,keyasint" json:"mode" title:"Access mode" enum:"open,observe,enforce"`
+
+	// Report a denial as such; otherwise, the resource appears not to exist.
+	Disclose bool `cbor:"11,keyasint,omitempty" json:"disclose" title:"Disclose denials"`
+
+	// A node denies MCP requests after this long without a leader; empty means 5 minutes.
+	MaxStaleness Duration `cbor:"12,keyasint,omitempty" json:"max_staleness,omitzero" title:"Maximum staleness"`
 }
 
 // Access holds the access rules that the caller is allowed to see.
@@ -29,17 +36,25 @@ type Access struct {
 
 // A RoleSpec defines a role: a set of permissions on resources. Roles are additive and never deny.
 type RoleSpec struct {
-	Name        string   `cbor:"1,keyasint" json:"name"`
-	Permissions []string `cbor:"2,keyasint" json:"permissions"`              // operation names, tools.call, prompts.get or resources.read, optionally with * at one end; at most 64
-	Resources   []string `cbor:"3,keyasint" json:"resources"`                // such as tool/crm/search_*, server/crm, upstream/crm-*; a leading "!" excludes from this role; at most 256
-	When        string   `cbor:"4,keyasint,omitempty" json:"when,omitempty"` // a condition in CEL; at most 2 KiB
+	Name string `cbor:"1,keyasint" json:"name"`
+
+	// tools.call, prompts.get, resources.read, roles.grant, or operation names. An operation name can have a
+	// wildcard at one end, such as `upstreams.*` or `*.list`.
+	Permissions []string `cbor:"2,keyasint" json:"permissions" schema:"maxItems=64"`
+
+	Resources   []string `cbor:"3,keyasint" json:"resources" schema:"maxItems=256"` // such as tool/crm/search_*, server/crm, upstream/crm-*; a leading "!" excludes from this role; at most 256
+	When        string   `cbor:"4,keyasint,omitempty" json:"when,omitempty"`        // a condition in CEL; at most 2 KiB
 	Description string   `cbor:"5,keyasint,omitempty" json:"description,omitempty"`
 }
 
 // A Role is a stored or built-in role.
 type Role struct {
 	RoleSpec
-	BuiltIn  bool     `cbor:"10,keyasint,omitempty" json:"built_in,omitempty"` // present in every cluster and read-only
+
+	// Whether the role is built in. Built-in roles cannot be changed. A stored role named approver replaces the
+	// built-in role of that name.
+	BuiltIn bool `cbor:"10,keyasint,omitempty" json:"built_in,omitempty"`
+
 	Created  Time     `cbor:"11,keyasint,omitempty" json:"created,omitzero"`
 	Updated  Time     `cbor:"12,keyasint,omitempty" json:"updated,omitzero"`
 	Revision uint64   `cbor:"13,keyasint,omitempty" json:"revision,omitempty"`
@@ -48,25 +63,43 @@ type Role struct {
 
 // A HeldRole is an assigned role, optionally restricted to some of its resources.
 type HeldRole struct {
-	Role string   `cbor:"1,keyasint" json:"role"`
-	On   []string `cbor:"2,keyasint,omitempty" json:"on,omitempty"` // resources, or tool names at /mcp (crm__search_*); at most 16; empty means no restriction
+	Role string `cbor:"1,keyasint" json:"role" title:"Role"`
+
+	// Limits the role to patterns such as server/crm or tool/crm/search_*; empty means no restriction.
+	//
+	// It can also have tool names at /mcp, such as crm__search_*.
+	On []string `cbor:"2,keyasint,omitempty" json:"on,omitempty" title:"Resources" schema:"maxItems=16"`
 }
 
 // A GrantSpec assigns a role to a subject. There is at most one grant per subject and role.
 type GrantSpec struct {
-	Subject string `cbor:"10,keyasint" json:"subject"` // user:ISSUER#NAME, group:ISSUER#NAME, client:ISSUER#ID, issuer:ISSUER or anyone; ISSUER is a URL or its name in the node's configuration
-	HeldRole
-	Scopes  []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty"` // the grant applies only to tokens with all of these scopes; at most 16
-	Expires Time     `cbor:"12,keyasint,omitempty" json:"expires,omitzero"`
+	// One of user:ISSUER#NAME, group:ISSUER#NAME, client:ISSUER#ID, issuer:ISSUER and anyone.
+	//
+	// ISSUER is a URL, or the issuer's name in the node's configuration.
+	Subject string `cbor:"10,keyasint" json:"subject" title:"Subject"`
 
-	Also []GrantPart `cbor:"13,keyasint,omitempty" json:"also,omitempty" since:"8"` // further parts, each with its own resources, scopes and end; at most 63
+	HeldRole
+
+	// The grant applies only to tokens with all of these scopes; empty matches every token.
+	Scopes []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty" title:"Required scopes" schema:"maxItems=16"`
+
+	// Empty means that the grant is permanent.
+	Expires Time `cbor:"12,keyasint,omitempty" json:"expires,omitzero" title:"Expires"`
+
+	// More access with the same role. Each part has its own resources, scopes and end.
+	Also []GrantPart `cbor:"13,keyasint,omitempty" json:"also,omitempty" since:"8" title:"Further parts" schema:"maxItems=63"`
 }
 
 // A GrantPart is a further part of a grant. It inherits no field from the first part.
 type GrantPart struct {
-	On      []string `cbor:"2,keyasint,omitempty" json:"on,omitempty"`      // as in HeldRole
-	Scopes  []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty"` // as in GrantSpec
-	Expires Time     `cbor:"12,keyasint,omitempty" json:"expires,omitzero"`
+	// Limits the role to patterns such as server/crm or tool/crm/search_*; empty means no restriction.
+	On []string `cbor:"2,keyasint,omitempty" json:"on,omitempty" title:"Resources" schema:"maxItems=16"`
+
+	// The part applies only to tokens with all of these scopes; empty matches every token.
+	Scopes []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty" title:"Required scopes" schema:"maxItems=16"`
+
+	// Empty means that the part is permanent.
+	Expires Time `cbor:"12,keyasint,omitempty" json:"expires,omitzero" title:"Expires"`
 }
 
 // Parts returns each part of s as a spec without Also. s allows what any of them allows.
@@ -87,14 +120,18 @@ type Grant struct {
 	By       Principal `cbor:"20,keyasint" json:"by"`
 	At       Time      `cbor:"21,keyasint,omitempty" json:"at,omitzero"`
 	Revision uint64    `cbor:"22,keyasint,omitempty" json:"revision,omitempty"`
-	Unknown  []string  `cbor:"23,keyasint,omitempty" json:"unknown,omitempty"` // as in Role
+	Unknown  []string  `cbor:"23,keyasint,omitempty" json:"unknown,omitempty"` // names in the rule that the cluster has not seen yet
 }
 
 // A BlockSpec denies all access to a user or client, regardless of grants.
 type BlockSpec struct {
-	Subject string `cbor:"1,keyasint" json:"subject"` // a user or a client, as in GrantSpec
-	Reason  string `cbor:"2,keyasint,omitempty" json:"reason,omitempty"`
-	Until   Time   `cbor:"3,keyasint,omitempty" json:"until,omitzero"` // 0 means until the block is removed
+	// One of user:ISSUER#NAME, client:ISSUER#ID and token/NAME.
+	Subject string `cbor:"1,keyasint" json:"subject" title:"Subject"`
+
+	Reason string `cbor:"2,keyasint,omitempty" json:"reason,omitempty" title:"Reason"`
+
+	// Empty means that the block lasts until it is removed.
+	Until Time `cbor:"3,keyasint,omitempty" json:"until,omitzero" title:"Expires"`
 }
 
 // A Block is a stored block.
@@ -109,9 +146,9 @@ type Block struct {
 // AccessRequest reads the access rules. [Client.Access] fetches and merges all pages.
 type AccessRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty" query:"after"` // Next of the previous page
+	After string `cbor:"10,keyasint,omitempty" query:"after"` // the `next` value from the previous page
 
-	// Server replaces the rules with the grants and API tokens that allow items of this upstream.
+	// Return `holders` instead of the rules: the grants and API tokens that allow items of this upstream.
 	Server string `cbor:"11,keyasint,omitempty" query:"server"`
 }
 
@@ -127,17 +164,24 @@ type AccessChange struct {
 	// of replacing it.
 	Add    bool `cbor:"15,keyasint,omitempty" json:"add,omitempty"`
 	DryRun bool `cbor:"16,keyasint,omitempty" json:"dry_run,omitempty"` // report the changes without applying them
-	Force  bool `cbor:"17,keyasint,omitempty" json:"force,omitempty"`   // apply even if no holder of the admin role would remain
+
+	// Apply the change even if it removes the last holder of the `admin` role or blocks the caller.
+	Force bool `cbor:"17,keyasint,omitempty" json:"force,omitempty"`
 
 	// Only names the lists that are exhaustive: any of "roles", "grants" and "blocks". Existing
 	// rules that are missing from an exhaustive list are removed.
-	Only []string `cbor:"18,keyasint,omitempty" json:"only,omitempty"`
+	Only []string `cbor:"18,keyasint,omitempty" json:"only,omitempty" enum:"roles,grants,blocks"`
 }
 
 // AccessSettingsChange is a partial update of [AccessSettings]. Nil or empty fields are unchanged.
 type AccessSettingsChange struct {
-	Mode         string    `cbor:"10,keyasint,omitempty" json:"mode,omitempty"`
-	Disclose     *bool     `cbor:"11,keyasint,omitempty" json:"disclose,omitempty"`
+	// How to handle MCP requests that no role allows: skip the check, record them, or deny them.
+	Mode string `cbor:"10,keyasint,omitempty" json:"mode,omitempty" enum:"open,observe,enforce"`
+
+	// Report denials as such. Otherwise, a denied resource appears not to exist.
+	Disclose *bool `cbor:"11,keyasint,omitempty" json:"disclose,omitempty"`
+
+	// A node denies MCP requests after this long without contact with the leader. 0s selects the default of 5m.
 	MaxStaleness *Duration `cbor:"12,keyasint,omitempty" json:"max_staleness,omitempty"`
 }
 
@@ -169,31 +213,34 @@ type ChangedAccess struct {
 	Changes  []ChangedRule `cbor:"10,keyasint,omitempty" json:"changes"`         // empty if the rules were already as requested
 	Notes    []string      `cbor:"11,keyasint,omitempty" json:"notes,omitempty"` // warnings about possibly unintended effects
 
-	// Tools describes the listed tools that the grants of a dry run allow, by upstream, such as "3 tools".
+	// For a dry run, the listed tools that its grants allow at each upstream that they name, such as `3 tools`.
 	Tools map[string]string `cbor:"12,keyasint,omitempty" json:"tools,omitempty"`
 }
 
 // A ChangedRule shows one rule before and after a change, in the format of [Access]. Before or
 // After is nil if the rule does not exist at that point.
 type ChangedRule struct {
-	What   string          `cbor:"1,keyasint" json:"what"` // "settings", "role NAME", "grant of ROLE to SUBJECT" or "block of SUBJECT"
-	Before json.RawMessage `cbor:"2,keyasint,omitempty" json:"before,omitempty"`
-	After  json.RawMessage `cbor:"3,keyasint,omitempty" json:"after,omitempty"`
+	What   string          `cbor:"1,keyasint" json:"what"`                                       // "settings", "role NAME", "grant of ROLE to SUBJECT" or "block of SUBJECT"
+	Before json.RawMessage `cbor:"2,keyasint,omitempty" json:"before,omitempty" schema:"object"` // absent if the rule was created
+	After  json.RawMessage `cbor:"3,keyasint,omitempty" json:"after,omitempty" schema:"object"`  // absent if the rule was removed
 }
 
 // An ExplainSpec describes a permission check.
 type ExplainSpec struct {
-	Permission string          `cbor:"10,keyasint" json:"permission"`               // such as tools.call or upstreams.put
-	On         string          `cbor:"11,keyasint,omitempty" json:"on"`             // a resource, or a tool name at /mcp; empty means any resource
-	Args       json.RawMessage `cbor:"12,keyasint,omitempty" json:"args,omitempty"` // tool arguments as a JSON object, for roles with a condition
-	As         *Somebody       `cbor:"13,keyasint,omitempty" json:"as,omitempty"`   // nil means the caller
+	Permission string          `cbor:"10,keyasint" json:"permission"`                               // such as tools.call or upstreams.put
+	On         string          `cbor:"11,keyasint,omitempty" json:"on" schema:"optional"`           // a resource, or a tool name at /mcp; empty means any resource
+	Args       json.RawMessage `cbor:"12,keyasint,omitempty" json:"args,omitempty" schema:"object"` // tool arguments as a JSON object, for roles with a condition
+	As         *Somebody       `cbor:"13,keyasint,omitempty" json:"as,omitempty"`                   // nil means the caller
 }
 
 // Somebody is the identity whose permissions are checked: an API token, or the holder of a token
 // from an issuer.
 type Somebody struct {
-	Token  string   `cbor:"1,keyasint,omitempty" json:"token,omitempty"`  // name of an API token; excludes the other fields
-	User   string   `cbor:"2,keyasint,omitempty" json:"user,omitempty"`   // ISSUER#NAME, or any subject as in GrantSpec, to check an identity known only by that subject
+	Token string `cbor:"1,keyasint,omitempty" json:"token,omitempty"` // Name of an API token. Cannot be combined with other fields.
+
+	// ISSUER#NAME, or any subject in the format of a grant. Nothing else is assumed about the principal.
+	User string `cbor:"2,keyasint,omitempty" json:"user,omitempty"`
+
 	Client string   `cbor:"3,keyasint,omitempty" json:"client,omitempty"` // OAuth client ID
 	Groups []string `cbor:"4,keyasint,omitempty" json:"groups,omitempty"` // group names used by the issuer
 	Scopes []string `cbor:"5,keyasint,omitempty" json:"scopes,omitempty"`
@@ -209,14 +256,16 @@ type ExplainRequest struct {
 type Explanation struct {
 	Allowed bool     `cbor:"1,keyasint,omitempty" json:"allowed"`
 	Who     string   `cbor:"2,keyasint" json:"who"`                      // a subject, or token/NAME
-	On      string   `cbor:"3,keyasint,omitempty" json:"on"`             // the resource, in the notation of rules
+	On      string   `cbor:"3,keyasint,omitempty" json:"on"`             // the resource in the syntax of access rules
 	Why     string   `cbor:"4,keyasint" json:"why"`                      // human-readable reason
 	Role    string   `cbor:"5,keyasint,omitempty" json:"role,omitempty"` // the role that allows the request, or else the closest role that would
 	Grant   *Grant   `cbor:"6,keyasint,omitempty" json:"grant,omitempty"`
 	Pattern string   `cbor:"7,keyasint,omitempty" json:"pattern,omitempty"` // the deciding pattern of the role or grant
 	Scopes  []string `cbor:"8,keyasint,omitempty" json:"scopes,omitempty"`  // required scopes that the token lacks
 	Next    []string `cbor:"9,keyasint,omitempty" json:"next,omitempty"`    // commands, any one of which would grant the permission
-	Mode    string   `cbor:"10,keyasint" json:"mode"`                       // the cluster's access mode; unless it is enforce, MCP requests can pass even if Allowed is false
+
+	// The cluster's access mode. Unless it is `enforce`, MCP requests succeed even if no role allows them.
+	Mode string `cbor:"10,keyasint" json:"mode" enum:"open,observe,enforce"`
 
 	Warning string `cbor:"11,keyasint,omitempty" json:"warning,omitempty"` // set if the user was never seen
 
@@ -228,17 +277,20 @@ type Explanation struct {
 // WhoRequest lists the subjects that have a permission.
 type WhoRequest struct {
 	ReadOptions
-	Permission string `cbor:"10,keyasint" query:"permission"`
-	On         string `cbor:"11,keyasint,omitempty" query:"on"` // as in ExplainSpec
-	After      string `cbor:"12,keyasint,omitempty" query:"after"`
-	Limit      uint64 `cbor:"13,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+
+	// tools.call, prompts.get, resources.read, or the name of an operation.
+	Permission string `cbor:"10,keyasint" query:"permission" schema:"required"`
+
+	On    string `cbor:"11,keyasint,omitempty" query:"on"`                                                // a resource, or the name of a tool at /mcp
+	After string `cbor:"12,keyasint,omitempty" query:"after"`                                             // the `next` value from the previous page
+	Limit uint64 `cbor:"13,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=1000 default=100"` // 1 to 1000; 0 means 100
 }
 
 // A Holder is a subject and the role that gives it a permission.
 type Holder struct {
 	Subject string `cbor:"10,keyasint" json:"subject"` // as in GrantSpec, or token/NAME for an API token
 	HeldRole
-	Scopes  []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty"` // scopes that the token must have
+	Scopes  []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty"` // scopes that the subject's token must have
 	When    string   `cbor:"12,keyasint,omitempty" json:"when,omitempty"`   // condition that must be true
 	Expires Time     `cbor:"13,keyasint,omitempty" json:"expires,omitzero"`
 
@@ -253,36 +305,38 @@ type WhoAmIRequest struct{ ReadOptions }
 
 // An Identity is the response to [WhoAmIRequest].
 type Identity struct {
-	Subject string            `cbor:"1,keyasint" json:"subject"` // user:ISSUER#NAME
-	User    Principal         `cbor:"2,keyasint" json:"user"`
-	Token   string            `cbor:"3,keyasint,omitempty" json:"token,omitempty"` // name of the API token; empty for a token from an issuer
-	Client  string            `cbor:"4,keyasint,omitempty" json:"client_id,omitempty"`
-	Groups  []string          `cbor:"5,keyasint,omitempty" json:"groups,omitempty"`
-	Scopes  []string          `cbor:"6,keyasint,omitempty" json:"scopes,omitempty"`
-	Expires Time              `cbor:"7,keyasint,omitempty" json:"expires,omitzero"`
-	Roles   []Holder          `cbor:"8,keyasint,omitempty" json:"roles"`              // each with the subject through which the caller holds it
-	Mode    string            `cbor:"9,keyasint" json:"mode"`                         // the cluster's access mode
-	Remarks []string          `cbor:"10,keyasint,omitempty" json:"remarks,omitempty"` // notes on parts of the token that were not used, such as missing groups
-	Issuers map[string]string `cbor:"11,keyasint,omitempty" json:"issuers,omitempty"` // URLs of the issuers that the node trusts, by configured name
+	Subject string    `cbor:"1,keyasint" json:"subject"` // user:ISSUER#NAME
+	User    Principal `cbor:"2,keyasint" json:"user"`
+	Token   string    `cbor:"3,keyasint,omitempty" json:"token,omitempty"` // name of the API token; empty for a token from an issuer
+	Client  string    `cbor:"4,keyasint,omitempty" json:"client_id,omitempty"`
+	Groups  []string  `cbor:"5,keyasint,omitempty" json:"groups,omitempty"`
+	Scopes  []string  `cbor:"6,keyasint,omitempty" json:"scopes,omitempty"`
+	Expires Time      `cbor:"7,keyasint,omitempty" json:"expires,omitzero"`
+	Roles   []Holder  `cbor:"8,keyasint,omitempty" json:"roles"`                  // each with the subject through which the caller holds it
+	Mode    string    `cbor:"9,keyasint" json:"mode" enum:"open,observe,enforce"` // the cluster's access mode
+	Remarks []string  `cbor:"10,keyasint,omitempty" json:"remarks,omitempty"`     // notes on parts of the token that were not used, such as missing groups
+
+	// URLs of the issuers that the node trusts, keyed by their configured names. Rules accept either form.
+	Issuers map[string]string `cbor:"11,keyasint,omitempty" json:"issuers,omitempty"`
 }
 
 // ReviewRequest lists the subjects that have a role or were recently denied, sorted by subject.
 type ReviewRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty" query:"after"`
-	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+	After string `cbor:"10,keyasint,omitempty" query:"after"`                                             // start after this subject
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=1000 default=100"` // 1 to 1000; 0 means 100
 }
 
 // A Review is the response to [ReviewRequest].
 type Review struct {
 	Page[Reviewed]
-	Mode   string   `cbor:"10,keyasint" json:"mode"`
+	Mode   string   `cbor:"10,keyasint" json:"mode" enum:"open,observe,enforce"`
 	Silent []string `cbor:"11,keyasint,omitempty" json:"silent,omitempty"` // nodes that did not report their denials
 }
 
 // Reviewed holds the roles and denied requests of one subject.
 type Reviewed struct {
-	Subject string    `cbor:"1,keyasint" json:"subject"` // as in Holder
+	Subject string    `cbor:"1,keyasint" json:"subject"` // a subject in the same format as in Holder
 	Roles   []Reason  `cbor:"2,keyasint,omitempty" json:"roles"`
 	Refused []Refusal `cbor:"3,keyasint,omitempty" json:"refused,omitempty"` // requests that no role allowed, since the nodes started
 }
@@ -290,9 +344,12 @@ type Reviewed struct {
 // A Reason is a role that a subject holds, with the user who granted it.
 type Reason struct {
 	HeldRole
-	By      Principal `cbor:"10,keyasint,omitzero" json:"by,omitzero"` // zero for a role of an API token
-	At      Time      `cbor:"11,keyasint,omitempty" json:"at,omitzero"`
-	Expires Time      `cbor:"12,keyasint,omitempty" json:"expires,omitzero"`
+
+	// The user who granted the role. Absent for a role of an API token.
+	By Principal `cbor:"10,keyasint,omitzero" json:"by,omitzero"`
+
+	At      Time `cbor:"11,keyasint,omitempty" json:"at,omitzero"`
+	Expires Time `cbor:"12,keyasint,omitempty" json:"expires,omitzero"`
 }
 
 // A Refusal counts attempts at an action that no role allowed.
@@ -302,29 +359,22 @@ type Refusal struct {
 	Times      uint64 `cbor:"3,keyasint" json:"times"`
 	Last       Time   `cbor:"4,keyasint" json:"last"`
 	Passed     bool   `cbor:"5,keyasint,omitempty" json:"passed,omitempty"` // recorded but not denied, because the cluster is not in enforce mode
-	Via        string `cbor:"6,keyasint,omitempty" json:"via,omitempty"`    // the virtual server that was used, if any
+	Via        string `cbor:"6,keyasint,omitempty" json:"via,omitempty"`    // the virtual server that the request came through
 }
 
 // PutTokenRolesRequest replaces the roles of an API token without changing its secret. A token
 // without roles has the access that it was created with: the admin API, or MCP only.
 type PutTokenRolesRequest struct {
 	WriteOptions
-	Name       string `cbor:"10,keyasint" json:"-" path:"name"`
+	Name       string `cbor:"10,keyasint" json:"-" path:"name" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 	TokenRoles `body:"json"`
 }
 
 // TokenRoles is the body of [PutTokenRolesRequest].
 type TokenRoles struct {
-	Roles []HeldRole `cbor:"11,keyasint,omitempty" json:"roles"` // at most 16
+	// If empty, the token reverts to its original access: the admin API, or MCP only.
+	Roles []HeldRole `cbor:"11,keyasint,omitempty" json:"roles" schema:"optional maxItems=16"`
 }
-
-func (*AccessRequest) op() Op        { return OpAccess }
-func (*ChangeAccessRequest) op() Op  { return OpChangeAccess }
-func (*ExplainRequest) op() Op       { return OpExplain }
-func (*WhoRequest) op() Op           { return OpWho }
-func (*WhoAmIRequest) op() Op        { return OpWhoAmI }
-func (*ReviewRequest) op() Op        { return OpReview }
-func (*PutTokenRolesRequest) op() Op { return OpPutTokenRoles }
 
 func (*AccessRequest) About() Resource          { return some(record.PatternAll) }
 func (*ChangeAccessRequest) About() Resource    { return some(record.PatternAll) }
@@ -366,34 +416,4 @@ func (c *Client) accessPages(ctx context.Context, r AccessRequest) (all Access, 
 		}
 		r.After = all.Next
 	}
-}
-
-// ChangeAccess changes access rules atomically.
-func (c *Client) ChangeAccess(ctx context.Context, r *ChangeAccessRequest) (ChangedAccess, Info, error) {
-	return call[ChangedAccess](ctx, c, r)
-}
-
-// Explain checks whether an identity has a permission, and returns the reason.
-func (c *Client) Explain(ctx context.Context, r *ExplainRequest) (Explanation, Info, error) {
-	return call[Explanation](ctx, c, r)
-}
-
-// Who lists the subjects that have a permission.
-func (c *Client) Who(ctx context.Context, r *WhoRequest) (Page[Holder], Info, error) {
-	return call[Page[Holder]](ctx, c, r)
-}
-
-// WhoAmI returns the caller's identity as authenticated by the node.
-func (c *Client) WhoAmI(ctx context.Context, r *WhoAmIRequest) (Identity, Info, error) {
-	return call[Identity](ctx, c, r)
-}
-
-// Review lists the subjects that have a role or were denied a request.
-func (c *Client) Review(ctx context.Context, r *ReviewRequest) (Review, Info, error) {
-	return call[Review](ctx, c, r)
-}
-
-// PutTokenRoles replaces the roles of an API token.
-func (c *Client) PutTokenRoles(ctx context.Context, r *PutTokenRolesRequest) (Receipt, Info, error) {
-	return call[Receipt](ctx, c, r)
 }

@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"context"
 	"encoding/json"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -25,19 +24,20 @@ const DetailConcurrent = "concurrent"
 // An ApplySpec is the body of [ApplyRequest].
 type ApplySpec struct {
 	Documents  []Document `json:"documents,omitempty"`
-	Owner      string     `json:"owner,omitempty"`       // "" means DefaultOwner
-	Prune      bool       `json:"prune,omitempty"`       // remove the owner's objects that no document declares; requires Owner
-	Adopt      bool       `json:"adopt,omitempty"`       // take over objects that have no owner or another owner
-	AllowEmpty bool       `json:"allow_empty,omitempty"` // allow pruning all of the owner's objects
-	Force      bool       `json:"force,omitempty"`       // allow a lockout, a reference to a missing server, disconnecting accounts, and moving credentials
-	DryRun     bool       `json:"dry_run,omitempty"`     // return the plan without applying it
-	Plan       string     `json:"plan,omitempty"`        // fail unless the plan has this digest
+	Owner      string     `json:"owner,omitempty" schema:"default=default"` // "" means DefaultOwner
+	Prune      bool       `json:"prune,omitempty"`                          // remove the owner's objects that no document declares; requires Owner
+	Adopt      bool       `json:"adopt,omitempty"`                          // take over objects that have no owner or another owner
+	AllowEmpty bool       `json:"allow_empty,omitempty"`                    // allow pruning all of the owner's objects
+	Force      bool       `json:"force,omitempty"`                          // allow a lockout, a reference to a missing server, disconnecting accounts, and moving credentials
+	DryRun     bool       `json:"dry_run,omitempty"`                        // return the plan without applying it
+	Plan       string     `json:"plan,omitempty"`                           // fail unless the plan has this digest
 
-	// Resume applies the nodes' state directory in place of Documents. It reverts drift, and ends
-	// the pause that follows a restore.
+	// Resume applies the nodes' state directory in place of Documents. It reverts drift, and ends the pause that
+	// follows a restore. It requires the admin role.
 	Resume bool `json:"resume,omitempty"`
 
-	// Impact, in a dry run, requests Plan.Impact for the uses in a window of this length that ends now.
+	// In a dry run, the window for [Plan.Impact], which ends now, such as `720h`. Requires `usage.read` and
+	// `users.read`.
 	Impact Duration `json:"impact,omitzero"`
 }
 
@@ -54,7 +54,7 @@ type Plan struct {
 	Owner     string          `json:"owner"`
 	Changes   []PlannedChange `json:"changes"` // removals first
 	Unchanged int             `json:"unchanged"`
-	Conflicts []string        `json:"conflicts,omitempty"` // in a dry run, the reasons for which an apply needs Adopt
+	Conflicts []string        `json:"conflicts,omitempty"` // in a dry run, up to 50 reasons for which an apply needs `adopt`
 	Warnings  []string        `json:"warnings,omitempty"`
 	Applied   bool            `json:"applied"` // false for a dry run, and if there was nothing to write
 
@@ -75,11 +75,11 @@ const (
 
 // A PlannedChange is the change to one object. It contains no secret.
 type PlannedChange struct {
-	Action        string          `json:"action"`
+	Action        string          `json:"action" enum:"create,update,remove,adopt,release"` // `adopt` and `release` change only the owner
 	Kind          string          `json:"kind"`
 	Name          string          `json:"name,omitempty"`
-	Before        json.RawMessage `json:"before,omitempty"` // the spec, as in an export
-	After         json.RawMessage `json:"after,omitempty"`
+	Before        json.RawMessage `json:"before,omitempty" schema:"object"` // the spec, as in an export
+	After         json.RawMessage `json:"after,omitempty" schema:"object"`
 	SecretChanged bool            `json:"secret_changed,omitempty"`
 	Drift         bool            `json:"drift,omitempty"`        // it reverts a forced change
 	FormerOwner   string          `json:"former_owner,omitempty"` // set if the object is taken from another owner
@@ -92,7 +92,7 @@ type PlannedChange struct {
 // ExportRequest reads the configuration that the caller is allowed to see, at one log index.
 type ExportRequest struct {
 	ReadOptions
-	Kind  string `query:"kind"`  // only this kind
+	Kind  string `query:"kind"`  // return only this kind
 	Owner string `query:"owner"` // only the objects of this owner
 }
 
@@ -117,17 +117,15 @@ type OwnedObject struct {
 	Name    string     `json:"name,omitempty"`
 	Owner   string     `json:"owner"`
 	DriftBy *Principal `json:"drift_by,omitempty"` // the user who last forced a change since the object was applied
-	DriftAt Time       `json:"drift_at,omitzero"`
+
+	// The time of the latest forced change since the object was applied.
+	DriftAt Time `json:"drift_at,omitzero"`
 }
 
 // OwnedObjectOf converts a stored ownership to its API form.
 func OwnedObjectOf(o *record.Ownership) OwnedObject {
 	return OwnedObject{Kind: o.Object.Kind, Name: o.Object.Name, Owner: o.Owner, DriftBy: optionalUser(o.DriftBy), DriftAt: TimeAt(o.DriftAt)}
 }
-
-func (*ApplyRequest) op() Op  { return OpApply }
-func (*ExportRequest) op() Op { return OpExport }
-func (*OwnersRequest) op() Op { return OpOwners }
 
 func (*ApplyRequest) About() Resource  { return own }
 func (*ExportRequest) About() Resource { return own }
@@ -139,19 +137,4 @@ func (r *ApplyRequest) options() (*ReadOptions, *WriteOptions) {
 		return new(ReadOptions), nil
 	}
 	return nil, &r.WriteOptions
-}
-
-// Apply plans and applies a configuration.
-func (c *Client) Apply(ctx context.Context, r *ApplyRequest) (Plan, Info, error) {
-	return call[Plan](ctx, c, r)
-}
-
-// Export returns the configuration as documents.
-func (c *Client) Export(ctx context.Context, r *ExportRequest) (Export, Info, error) {
-	return call[Export](ctx, c, r)
-}
-
-// Owners lists the objects that have an owner.
-func (c *Client) Owners(ctx context.Context, r *OwnersRequest) (Owners, Info, error) {
-	return call[Owners](ctx, c, r)
 }

@@ -1,16 +1,12 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // An Approval is a request to send one tool call, and the decisions on it.
 type Approval struct {
-	ID         string    `json:"id"`    // such as a-17
-	State      string    `json:"state"` // pending, approved, used, denied, expired or canceled
-	User       Principal `json:"user"`  // the requester
+	ID         string    `json:"id"`                                                         // such as a-17
+	State      string    `json:"state" enum:"pending,approved,used,denied,expired,canceled"` // pending, approved, used, denied, expired or canceled
+	User       Principal `json:"user"`                                                       // the requester
 	Client     string    `json:"client_id,omitempty"`
 	Server     string    `json:"server"`
 	Tool       string    `json:"tool"` // name at the upstream
@@ -32,7 +28,7 @@ type Approval struct {
 	IdenticalSent Time       `json:"identical_sent_at,omitzero"` // when an identical call was last sent, before this request
 
 	// Choices has the decisions that the caller can make now. Only the response to an ApprovalRequest has it.
-	Choices []string `json:"choices,omitempty"`
+	Choices []string `json:"choices,omitempty" enum:"allow,deny"`
 
 	Names Names `json:"names,omitempty"` // absent in a list, which has them for all items
 }
@@ -63,20 +59,20 @@ func ApprovalOf(a *record.Approval) Approval {
 // first. An approval is listed for up to a day after it has ended.
 type ApprovalsRequest struct {
 	ReadOptions
-	State string `cbor:"10,keyasint,omitempty" query:"state"` // "" means all
-	After string `cbor:"11,keyasint,omitempty" query:"after"`
-	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+	State string `cbor:"10,keyasint,omitempty" query:"state"`                                             // return only the approvals in this state
+	After string `cbor:"11,keyasint,omitempty" query:"after"`                                             // pass `next` from the previous page
+	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=1000 default=100"` // 1 to 1000; 0 means 100
 }
 
 // ApprovalRequest reads one approval with its arguments.
 type ApprovalRequest struct {
 	ReadOptions
-	ID string `cbor:"10,keyasint" path:"id"`
+	ID string `cbor:"10,keyasint" path:"id" schema:"pattern=^a-[1-9][0-9]*$"`
 }
 
 // A DecisionSpec allows or denies a call.
 type DecisionSpec struct {
-	Decision string `cbor:"11,keyasint" json:"decision"`                   // allow or deny
+	Decision string `cbor:"11,keyasint" json:"decision" enum:"allow,deny"` // allow or deny
 	Reason   string `cbor:"12,keyasint,omitempty" json:"reason,omitempty"` // shown to the requester; at most 256 bytes
 
 	// Binding is the Binding of the approval that the person saw. If it is set, the decision cannot
@@ -93,13 +89,9 @@ const (
 // DecideApprovalRequest adds the caller's decision to an approval.
 type DecideApprovalRequest struct {
 	WriteOptions
-	ID           string `cbor:"10,keyasint" path:"id"`
+	ID           string `cbor:"10,keyasint" path:"id" schema:"pattern=^a-[1-9][0-9]*$"`
 	DecisionSpec `body:"json"`
 }
-
-func (*ApprovalsRequest) op() Op      { return OpApprovals }
-func (*ApprovalRequest) op() Op       { return OpApproval }
-func (*DecideApprovalRequest) op() Op { return OpDecideApproval }
 
 func (*ApprovalsRequest) About() Resource        { return some(record.PatternTool) }
 func (r *ApprovalRequest) About() Resource       { return toolCall(r.ID) }
@@ -108,19 +100,4 @@ func (r *DecideApprovalRequest) About() Resource { return toolCall(r.ID) }
 // toolCall returns the resource of a request for one approval or task. Only the handler knows its tool.
 func toolCall(id string) Resource {
 	return Resource{Kind: record.PatternTool, Names: []string{id}, Some: true, Indirect: true}
-}
-
-// Approvals lists approvals without their arguments.
-func (c *Client) Approvals(ctx context.Context, r *ApprovalsRequest) (Page[Approval], Info, error) {
-	return call[Page[Approval]](ctx, c, r)
-}
-
-// Approval returns one approval with its arguments.
-func (c *Client) Approval(ctx context.Context, r *ApprovalRequest) (Approval, Info, error) {
-	return call[Approval](ctx, c, r)
-}
-
-// DecideApproval allows or denies a call, and returns the approval without its arguments.
-func (c *Client) DecideApproval(ctx context.Context, r *DecideApprovalRequest) (Approval, Info, error) {
-	return call[Approval](ctx, c, r)
 }

@@ -1,10 +1,6 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // An AuditLoss is a range of blocks that is missing from a chain of the audit log.
 type AuditLoss struct {
@@ -22,8 +18,8 @@ func AuditLossOf(l *record.AuditLoss) AuditLoss {
 
 // AcknowledgeAuditSpec acknowledges all blocks that are missing from the audit log now.
 type AcknowledgeAuditSpec struct {
-	Reason string `json:"reason"`            // required, except in a dry run
-	DryRun bool   `json:"dry_run,omitempty"` // list the blocks and record nothing
+	Reason string `json:"reason" schema:"optional maxLength=256"` // required, except in a dry run
+	DryRun bool   `json:"dry_run,omitempty"`                      // list the blocks and record nothing
 }
 
 // About returns the resource that the request applies to.
@@ -33,9 +29,4 @@ func (*AcknowledgeAuditSpec) About() Resource { return cluster }
 type AcknowledgedAudit struct {
 	DryRun bool        `json:"dry_run"`
 	Losses []AuditLoss `json:"losses"` // empty if no unacknowledged block is missing
-}
-
-// AcknowledgeAudit records that the missing blocks of the audit log are permanently lost.
-func (c *Client) AcknowledgeAudit(ctx context.Context, s *AcknowledgeAuditSpec) (AcknowledgedAudit, error) {
-	return work[AcknowledgedAudit](ctx, c, OpAcknowledgeAudit, "", s, nil)
 }

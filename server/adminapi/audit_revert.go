@@ -1,16 +1,17 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // A RevertSpec is the body of [RevertRequest]. Its fields are as in [ApplySpec].
 type RevertSpec struct {
-	Force  bool     `json:"force,omitempty"`
-	DryRun bool     `json:"dry_run,omitempty"`
-	Plan   string   `json:"plan,omitempty"`
+	// Allow a lockout, disconnecting accounts, serving held or rejected definitions, sending a stored key to
+	// another origin, and references to missing objects.
+	Force bool `json:"force,omitempty"`
+
+	DryRun bool   `json:"dry_run,omitempty"` // return the plan without applying it
+	Plan   string `json:"plan,omitempty"`    // fail with 412 unless the plan has this digest
+
+	// In a dry run, the window for `impact`, such as `720h`. Requires `usage.read` and `users.read`.
 	Impact Duration `json:"impact,omitzero"`
 }
 
@@ -22,8 +23,6 @@ type RevertRequest struct {
 	RevertSpec `body:"json"`
 }
 
-func (*RevertRequest) op() Op { return OpRevert }
-
 func (r *RevertRequest) About() Resource { return one(record.PatternCluster, r.ID) }
 
 // options makes a dry run a read, which the client can retry on any node.
@@ -32,9 +31,4 @@ func (r *RevertRequest) options() (*ReadOptions, *WriteOptions) {
 		return new(ReadOptions), nil
 	}
 	return nil, &r.WriteOptions
-}
-
-// Revert plans and applies the inverse of a configuration change.
-func (c *Client) Revert(ctx context.Context, r *RevertRequest) (Plan, Info, error) {
-	return call[Plan](ctx, c, r)
 }

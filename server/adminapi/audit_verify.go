@@ -40,8 +40,10 @@ func (h *AuditHead) Record() record.AuditHead {
 // An AuditVerification is the result of checking the audit log against its own hashes, its copies
 // and the recorded heads. The log is intact if no chain has findings and Missing is empty.
 type AuditVerification struct {
-	Chains  []AuditChain `cbor:"1,keyasint,omitempty" json:"chains"`
-	Missing []string     `cbor:"2,keyasint,omitempty" json:"missing"` // descriptions of data that is lost or could not be reached
+	Chains []AuditChain `cbor:"1,keyasint,omitempty" json:"chains"`
+
+	// Messages that describe data that was not found or could not be queried.
+	Missing []string `cbor:"2,keyasint,omitempty" json:"missing"`
 
 	// Acknowledged lists lost blocks that an administrator has acknowledged. They do not count as missing.
 	Acknowledged []AuditLoss `cbor:"3,keyasint,omitempty" json:"acknowledged,omitempty"`

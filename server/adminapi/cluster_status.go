@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 )
 
@@ -17,18 +16,24 @@ type ClusterStatus struct {
 	Leader    string         `cbor:"15,keyasint,omitempty" json:"leader"`      // empty if no leader is known
 	Term      uint64         `cbor:"16,keyasint,omitempty" json:"term"`
 	Members   []MemberStatus `cbor:"17,keyasint" json:"members"`
-	Sessions  uint64         `cbor:"18,keyasint,omitempty" json:"sessions"`
-	Messages  float64        `cbor:"19,keyasint,omitempty" json:"messages_per_second"`          // MCP client messages over the last 10 s, summed over the members that responded
-	Access    string         `cbor:"20,keyasint,omitempty" json:"access,omitempty"`             // open, observe or enforce; empty if unknown
-	Upstreams []string       `cbor:"21,keyasint" json:"upstreams"`                              // aliases of enabled upstreams; nil if they could not be read
-	Disabled  []string       `cbor:"22,keyasint,omitempty" json:"upstreams_disabled,omitempty"` // aliases of disabled upstreams
-	Failing   []string       `cbor:"23,keyasint,omitempty" json:"upstreams_failing,omitempty"`  // aliases of enabled upstreams that are failing
-	Starting  []string       `cbor:"24,keyasint,omitempty" json:"upstreams_starting,omitempty"` // progress messages for enabled upstreams that are starting
-	Problems  []string       `cbor:"25,keyasint" json:"problems"`                               // conditions that need attention
-	Degraded  bool           `cbor:"26,keyasint,omitempty" json:"degraded"`
-	Protected string         `cbor:"27,keyasint,omitempty" json:"protected,omitempty"`      // human-readable encryption summary; empty if no member reports a Protection
-	Notices   []string       `cbor:"28,keyasint,omitempty" json:"notices,omitempty"`        // messages that do not degrade the cluster, such as available updates
-	Idle      []string       `cbor:"32,keyasint,omitempty" json:"upstreams_idle,omitempty"` // aliases of the upstreams with Upstream.Idle
+	Sessions  uint64         `cbor:"18,keyasint,omitempty" json:"sessions"` // live sessions across all members that responded
+
+	// Rate of MCP client messages over the last 10 s, across all members that responded.
+	Messages float64 `cbor:"19,keyasint,omitempty" json:"messages_per_second"`
+
+	Access    string   `cbor:"20,keyasint,omitempty" json:"access,omitempty" enum:"open,observe,enforce"` // open, observe or enforce; empty if unknown
+	Upstreams []string `cbor:"21,keyasint" json:"upstreams" schema:"nullable"`                            // aliases of enabled upstreams; nil if they could not be read
+	Disabled  []string `cbor:"22,keyasint,omitempty" json:"upstreams_disabled,omitempty"`                 // aliases of disabled upstreams
+	Failing   []string `cbor:"23,keyasint,omitempty" json:"upstreams_failing,omitempty"`                  // aliases of enabled upstreams that are failing
+	Starting  []string `cbor:"24,keyasint,omitempty" json:"upstreams_starting,omitempty"`                 // messages that describe the progress of each starting upstream
+	Problems  []string `cbor:"25,keyasint" json:"problems"`                                               // messages that describe problems that need attention
+	Degraded  bool     `cbor:"26,keyasint,omitempty" json:"degraded"`
+
+	// A human-readable, one-line summary of the protection of all members. Absent if no member reports any.
+	Protected string `cbor:"27,keyasint,omitempty" json:"protected,omitempty"`
+
+	Notices []string `cbor:"28,keyasint,omitempty" json:"notices,omitempty"`        // messages that do not degrade the cluster, such as available updates
+	Idle    []string `cbor:"32,keyasint,omitempty" json:"upstreams_idle,omitempty"` // aliases of the upstreams with Upstream.Idle
 
 	VersionHold *VersionHold `cbor:"40,keyasint,omitempty" json:"version_hold,omitempty"` // nil unless the cluster version is held
 
@@ -47,15 +52,15 @@ type ClusterStatus struct {
 // responding node.
 type MemberStatus struct {
 	Node      string   `cbor:"10,keyasint" json:"node"`
-	Role      string   `cbor:"11,keyasint,omitempty" json:"role"` // leader, follower, candidate, replica or shutdown; unknown if it did not respond
+	Role      string   `cbor:"11,keyasint,omitempty" json:"role" enum:"leader,follower,candidate,replica,shutdown,unknown"` // leader, follower, candidate, replica or shutdown; unknown if it did not respond
 	Voter     bool     `cbor:"12,keyasint,omitempty" json:"voter"`
-	State     string   `cbor:"13,keyasint,omitempty" json:"state"` // ready, not ready, unreachable, data lost or replaced
+	State     string   `cbor:"13,keyasint,omitempty" json:"state" enum:"ready,not ready,unreachable,data lost,replaced"` // ready, not ready, unreachable, data lost or replaced
 	Applied   uint64   `cbor:"14,keyasint,omitempty" json:"applied_index,omitempty"`
 	Lag       *uint64  `cbor:"15,keyasint,omitempty" json:"lag"`                 // entries behind the highest commit index known before this member was queried; nil if unknown
 	Rate      float64  `cbor:"16,keyasint,omitempty" json:"messages_per_second"` // MCP client messages per second
 	Version   string   `cbor:"17,keyasint,omitempty" json:"version,omitempty"`
 	Admin     string   `cbor:"18,keyasint,omitempty" json:"admin_addr,omitempty"`
-	Detail    string   `cbor:"19,keyasint,omitempty" json:"detail,omitempty"`
+	Detail    string   `cbor:"19,keyasint,omitempty" json:"detail,omitempty"`          // why the member is not ready
 	Committed uint64   `cbor:"20,keyasint,omitempty" json:"committed_index,omitempty"` // 0 if the member did not report its own status
 	Alarms    []string `cbor:"21,keyasint,omitempty" json:"alarms,omitempty"`
 
@@ -75,13 +80,7 @@ const (
 // ClusterStatusRequest reads the cluster summary from any node. It does not require a leader.
 type ClusterStatusRequest struct{ ReadOptions }
 
-func (*ClusterStatusRequest) op() Op          { return OpClusterStatus }
 func (*ClusterStatusRequest) About() Resource { return cluster }
-
-// ClusterStatus returns a summary of the cluster.
-func (c *Client) ClusterStatus(ctx context.Context, r *ClusterStatusRequest) (ClusterStatus, Info, error) {
-	return call[ClusterStatus](ctx, c, r)
-}
 
 // ClusterStatusOf builds the summary from one node's status s and from the members' own statuses.
 // The elements of own correspond to s.Members and are nil for members that did not respond. Lag is

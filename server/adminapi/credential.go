@@ -1,32 +1,71 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // A CredentialSpec holds the settings of a credential that is sent to upstreams.
 type CredentialSpec struct {
-	Kind     string   `cbor:"11,keyasint" json:"kind"`                          // header, query, basic, oauth, certificate, login, key, exchange or variables
-	Header   string   `cbor:"12,keyasint,omitempty" json:"header,omitempty"`    // header name, or several separated by commas; "" means Authorization
-	TokenURL string   `cbor:"13,keyasint,omitempty" json:"token_url,omitempty"` // oauth, or login with Login.AuthorizeURL: the token endpoint
-	ClientID string   `cbor:"14,keyasint,omitempty" json:"client_id,omitempty"` // oauth and login
-	Scopes   []string `cbor:"15,keyasint,omitempty" json:"scopes,omitempty"`    // oauth and login; at most 32
-	Resource string   `cbor:"16,keyasint,omitempty" json:"resource,omitempty"`  // oauth and login: the resource indicator of the tokens (RFC 8707)
+	// A static header, OAuth client credentials, a TLS client certificate, an OAuth login, an API key for each
+	// user, a token exchange, a query key, basic authentication, or the variables of a package.
+	//
+	// `login`, `key` and `exchange` are for users' own accounts.
+	Kind string `cbor:"11,keyasint" json:"kind" title:"Type" enum:"header,oauth,certificate,login,key,exchange,query,basic,variables"`
 
-	Login *LoginSpec `cbor:"18,keyasint,omitempty" json:"login,omitempty"` // login, key and exchange only
+	// The header name, or several names separated by commas; empty means Authorization.
+	Header string `cbor:"12,keyasint,omitempty" json:"header,omitempty" title:"Header" default:"Authorization"`
 
-	Query []string `cbor:"30,keyasint,omitempty" json:"query,omitempty" since:"4"` // query and key: names of query parameters
-	User  string   `cbor:"31,keyasint,omitempty" json:"user,omitempty" since:"4"`  // basic; "" means that the secret is USER:PASSWORD
-	Basic bool     `cbor:"32,keyasint,omitempty" json:"basic,omitempty" since:"4"` // key: each user enters USER:PASSWORD
+	// The token endpoint of the OAuth provider.
+	//
+	// For `oauth`, or for `login` with `login.authorize_url`.
+	TokenURL string `cbor:"13,keyasint,omitempty" json:"token_url,omitempty" title:"Token URL" schema:"format=uri"`
 
-	AuthMethod      string `cbor:"34,keyasint,omitempty" json:"auth_method,omitempty" since:"7"`      // oauth: private_key_jwt if the secret is a private key in PEM or JWK format
-	Issuer          string `cbor:"35,keyasint,omitempty" json:"issuer,omitempty" since:"7"`           // private_key_jwt: the audience of assertions; "" means TokenURL
-	ClientAssertion string `cbor:"36,keyasint,omitempty" json:"client_assertion,omitempty" since:"7"` // oauth: an entry of the nodes' upstreams.client_assertions, instead of a secret
+	// The OAuth client; for a login, empty means that the gateway registers a client. For a token exchange, a
+	// client selects enterprise-managed authorization (ID-JAG).
+	//
+	// At most 256 bytes for `oauth`.
+	ClientID string `cbor:"14,keyasint,omitempty" json:"client_id,omitempty" title:"Client ID" schema:"maxLength=2048"`
 
-	// Variables has the names for kind variables. The secret has one value per line, as it is or as a JSON string.
-	Variables []string `cbor:"37,keyasint,omitempty" json:"variables,omitempty" since:"8"`
+	// The OAuth scopes to request.
+	//
+	// For `oauth`, `login` and `exchange`.
+	Scopes []string `cbor:"15,keyasint,omitempty" json:"scopes,omitempty" title:"Scopes" schema:"maxItems=32 maxLength=256"`
+
+	// The audience of the OAuth tokens (RFC 8707).
+	//
+	// For `oauth`, `login` and `exchange`. It is sent as `resource`, and for `oauth` also as `audience`.
+	Resource string `cbor:"16,keyasint,omitempty" json:"resource,omitempty" title:"Resource indicator"`
+
+	// Applies to the types login, key and exchange.
+	Login *LoginSpec `cbor:"18,keyasint,omitempty" json:"login,omitempty" title:"Login settings"`
+
+	// For a REST API, the names of the query parameters that carry the key.
+	Query []string `cbor:"30,keyasint,omitempty" json:"query,omitempty" since:"4" title:"Query parameters" schema:"maxItems=16"`
+
+	// For basic authentication; empty means that the secret is USER:PASSWORD.
+	User string `cbor:"31,keyasint,omitempty" json:"user,omitempty" since:"4" title:"User name"`
+
+	// Each user enters USER:PASSWORD instead of an API key.
+	Basic bool `cbor:"32,keyasint,omitempty" json:"basic,omitempty" since:"4" title:"Basic authentication"`
+
+	// For OAuth client credentials, private_key_jwt means that the secret is a private key; empty means a client
+	// secret.
+	//
+	// The key is in PEM or JWK format, and signs client assertions.
+	AuthMethod string `cbor:"34,keyasint,omitempty" json:"auth_method,omitempty" since:"7" title:"Client authentication" enum:"private_key_jwt"`
+
+	// For a private key, the issuer URL of the OAuth provider, which is the audience of assertions; empty means
+	// the token URL.
+	Issuer string `cbor:"35,keyasint,omitempty" json:"issuer,omitempty" since:"7" title:"Issuer" schema:"format=uri"`
+
+	// The name of a token file in the node configuration, instead of a secret.
+	//
+	// For `oauth`, an entry of the nodes' `upstreams.client_assertions` that lists `token_url`. Only a full
+	// administrator can set it.
+	ClientAssertion string `cbor:"36,keyasint,omitempty" json:"client_assertion,omitempty" since:"7" title:"Client assertion"`
+
+	// For a package, the names of the environment variables whose values are in the secret.
+	//
+	// The secret has one value per line, as it is or as a JSON string.
+	Variables []string `cbor:"37,keyasint,omitempty" json:"variables,omitempty" since:"8" title:"Variables" schema:"maxItems=64"`
 }
 
 // A Credential is a stored credential without its secret, which cannot be read back.
@@ -34,12 +73,15 @@ type Credential struct {
 	Name string `cbor:"10,keyasint" json:"name"`
 	CredentialSpec
 	TokenExpires Time   `cbor:"20,keyasint,omitempty" json:"token_expires,omitzero"` // oauth: when the current access token stops being used
-	Created      Time   `cbor:"21,keyasint,omitempty" json:"created,omitzero"`
-	Updated      Time   `cbor:"22,keyasint,omitempty" json:"updated,omitzero"`
+	Created      Time   `cbor:"21,keyasint,omitempty" json:"created,omitzero" schema:"required"`
+	Updated      Time   `cbor:"22,keyasint,omitempty" json:"updated,omitzero" schema:"required"`
 	Revision     uint64 `cbor:"23,keyasint,omitempty" json:"revision"`
 
+	// For `certificate`, the subject, or the first alternative name if the subject is empty.
 	CertificateSubject string `cbor:"24,keyasint,omitempty" json:"certificate_subject,omitempty"`
-	CertificateExpires Time   `cbor:"25,keyasint,omitempty" json:"certificate_expires,omitzero"`
+
+	// For `certificate`, or a private key with a certificate, the expiration time.
+	CertificateExpires Time `cbor:"25,keyasint,omitempty" json:"certificate_expires,omitzero"`
 }
 
 // PutCredentialRequest creates a credential, or replaces it if IfMatch is its current revision.
@@ -47,66 +89,46 @@ type Credential struct {
 // idempotency record must not be derived from a secret.
 type PutCredentialRequest struct {
 	WriteOptions
-	Name          string `cbor:"10,keyasint" json:"-" path:"name"` // [a-z0-9][a-z0-9-]{0,62}
+	Name          string `cbor:"10,keyasint" json:"-" path:"name" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 	NewCredential `body:"json"`
 }
 
 // A NewCredential is the body of [PutCredentialRequest].
 type NewCredential struct {
 	CredentialSpec
-	Secret string `cbor:"17,keyasint" json:"secret"` // the header values (one per line), the OAuth client secret or private key, or a PEM certificate chain and key; at most 16 KiB
 
-	// KeepFrom names up to two credentials of the same kind, header or variables. Each header or variable that
-	// has no line in Secret takes its value from the first of them that has the name. It is not stored.
-	KeepFrom []string `cbor:"33,keyasint,omitempty" json:"keep_from,omitempty" since:"6"`
+	// The header value (one line per header), the client secret, the key for `auth_method`, or a certificate chain
+	// and its private key in PEM. At most 16 KiB. Required, except with `client_assertion` and for `login`, `key`
+	// and `exchange`. For `login`, the stored secret remains if the client ID and the endpoints do.
+	Secret string `cbor:"17,keyasint" json:"secret" schema:"optional writeOnly"`
+
+	// KeepFrom names up to two credentials of the same kind, header or variables. Each header or variable that has
+	// no line in Secret takes its value from the first of them that has the name. It needs `credentials.put` on
+	// each, and is not stored.
+	KeepFrom []string `cbor:"33,keyasint,omitempty" json:"keep_from,omitempty" since:"6" schema:"writeOnly maxItems=2"`
 }
 
 // CredentialsRequest lists credentials, sorted by name.
 type CredentialsRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty" query:"after"`
-	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+	After string `cbor:"10,keyasint,omitempty" query:"after"`                                             // start after this name
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=1000 default=100"` // 1 to 1000; 0 means 100
 }
 
 // CredentialRequest reads one credential.
 type CredentialRequest struct {
 	ReadOptions
-	Name string `cbor:"10,keyasint" path:"name"`
+	Name string `cbor:"10,keyasint" path:"name" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 }
 
 // RemoveCredentialRequest removes one credential. IfMatch is optional. Removing a credential that
 // an upstream uses is a conflict.
 type RemoveCredentialRequest struct {
 	WriteOptions
-	Name string `cbor:"10,keyasint" path:"name"`
+	Name string `cbor:"10,keyasint" path:"name" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 }
-
-func (*PutCredentialRequest) op() Op    { return OpPutCredential }
-func (*CredentialsRequest) op() Op      { return OpCredentials }
-func (*CredentialRequest) op() Op       { return OpCredential }
-func (*RemoveCredentialRequest) op() Op { return OpRemoveCredential }
 
 func (r *PutCredentialRequest) About() Resource    { return one(record.PatternCredential, r.Name) }
 func (*CredentialsRequest) About() Resource        { return some(record.PatternCredential) }
 func (r *CredentialRequest) About() Resource       { return one(record.PatternCredential, r.Name) }
 func (r *RemoveCredentialRequest) About() Resource { return one(record.PatternCredential, r.Name) }
-
-// PutCredential creates or replaces a credential.
-func (c *Client) PutCredential(ctx context.Context, r *PutCredentialRequest) (Receipt, Info, error) {
-	return call[Receipt](ctx, c, r)
-}
-
-// Credentials lists credentials.
-func (c *Client) Credentials(ctx context.Context, r *CredentialsRequest) (Page[Credential], Info, error) {
-	return call[Page[Credential]](ctx, c, r)
-}
-
-// Credential returns one credential.
-func (c *Client) Credential(ctx context.Context, r *CredentialRequest) (Credential, Info, error) {
-	return call[Credential](ctx, c, r)
-}
-
-// RemoveCredential removes one credential.
-func (c *Client) RemoveCredential(ctx context.Context, r *RemoveCredentialRequest) (Receipt, Info, error) {
-	return call[Receipt](ctx, c, r)
-}

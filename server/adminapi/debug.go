@@ -16,8 +16,8 @@ const MaxProfileSeconds = 20
 type DebugRequest struct {
 	OfNode
 	ReadOptions
-	Part    string `cbor:"10,keyasint" path:"part"`
-	Seconds uint64 `cbor:"11,keyasint,omitempty" query:"seconds"` // duration of a cpu profile, 1 to MaxProfileSeconds; 0 means 5
+	Part    string `cbor:"10,keyasint" path:"part" enum:"config,cpu,goroutines,heap,metrics,pools,process,stacks,workers"`
+	Seconds uint64 `cbor:"11,keyasint,omitempty" query:"seconds" schema:"minimum=1 maximum=20 default=5"` // duration of a cpu profile, 1 to MaxProfileSeconds; 0 means 5
 }
 
 // A DebugPart is the response to [DebugRequest]. Over plain HTTP, the response body is the content
@@ -27,7 +27,6 @@ type DebugPart struct {
 	Gzip []byte `cbor:"11,keyasint"` // the gzip-compressed content
 }
 
-func (*DebugRequest) op() Op { return OpDebug }
 func (r *DebugRequest) About() Resource {
 	return Resource{Kind: record.PatternCluster, Names: []string{r.Part}}
 }

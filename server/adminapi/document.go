@@ -11,12 +11,14 @@ import (
 
 // A Document declares one configuration object.
 type Document struct {
-	Kind string          `json:"kind"`
-	Name string          `json:"name,omitempty"`
-	Spec json.RawMessage `json:"spec"` // of the type that DocumentKind.New returns
+	Kind string `json:"kind"`
+	Name string `json:"name,omitempty"`
 
-	// Secret is the value that the spec refers to; see SecretSpec. The client supplies it, because
-	// a node never reads a file or a variable for a request.
+	// Spec follows the schema that `mcpraft apply --schema` prints for the kind.
+	Spec json.RawMessage `json:"spec" schema:"object"`
+
+	// The secret of a credential, or the URL of an upstream. Nodes do not resolve `value_file` or similar
+	// references for a request.
 	Secret string `json:"secret,omitempty"`
 
 	Source string `json:"source,omitempty"` // such as "cluster.yaml, line 12"; for error messages
@@ -77,21 +79,30 @@ type SecretSpec interface {
 type UpstreamDocument struct {
 	UpstreamSpec
 
-	// URLFile or URLEnv replaces URL if the URL contains a key.
-	URLFile string `json:"url_file,omitempty"`
-	URLEnv  string `json:"url_env,omitempty"`
+	// The file from which mcpraft apply reads a URL that contains a key.
+	URLFile string `json:"url_file,omitempty" title:"URL file"`
 
-	// Disabled replaces the field of UpstreamSpec. If it is nil, an upstream that a command has
-	// disabled stays disabled.
-	Disabled *bool `json:"disabled,omitempty"`
+	// The environment variable from which mcpraft apply reads a URL that contains a key.
+	URLEnv string `json:"url_env,omitempty" title:"URL variable"`
+
+	// Clients cannot use a disabled server.
+	//
+	// It replaces the field of UpstreamSpec. If it is nil, an upstream that a command has disabled stays disabled.
+	Disabled *bool `json:"disabled,omitempty" title:"Disabled"`
 }
 
 // A CredentialDocument is the spec of a credential.
 type CredentialDocument struct {
 	CredentialSpec
-	ValueFile  string `json:"value_file,omitempty"`
-	ValueEnv   string `json:"value_env,omitempty"`
-	KeepSecret bool   `json:"keep_secret,omitempty"` // use the secret that the cluster has
+
+	// The file from which mcpraft apply reads the secret.
+	ValueFile string `json:"value_file,omitempty" title:"Secret file"`
+
+	// The environment variable from which mcpraft apply reads the secret.
+	ValueEnv string `json:"value_env,omitempty" title:"Secret variable"`
+
+	// Use the secret that the cluster already stores.
+	KeepSecret bool `json:"keep_secret,omitempty" title:"Keep the stored secret"`
 }
 
 // SecretSource implements SecretSpec.
@@ -109,34 +120,67 @@ const TokenHashPrefix = "sha256:"
 
 // A TokenDocument is the spec of an API token. Its other fields are as in TokenSpec.
 type TokenDocument struct {
-	Hash       string     `json:"hash,omitempty"`        // TokenHashPrefix and the SHA-256 of the token's text, in hex
-	KeepSecret bool       `json:"keep_secret,omitempty"` // use the secret that the cluster has
-	Expires    Time       `json:"expires,omitzero"`      // at most MaxTokenTTL after the apply
-	User       *Principal `json:"user,omitempty"`        // the issuer defaults to mcpraft in a cluster without an identity provider
-	ClientID   string     `json:"client_id,omitempty"`
-	Admin      bool       `json:"admin,omitempty"`
-	Scopes     []string   `json:"scopes,omitempty"`
-	Roles      []HeldRole `json:"roles,omitempty"`
-	Sessions   string     `json:"sessions,omitempty"`
+	// The hash that mcpraft token create --offline prints.
+	//
+	// It is TokenHashPrefix and the SHA-256 of the token's text, in hex.
+	Hash string `json:"hash,omitempty" title:"Token hash" schema:"writeOnly"`
+
+	// Use the secret that the cluster already stores.
+	KeepSecret bool `json:"keep_secret,omitempty" title:"Keep the stored secret"`
+
+	// At most 366 days from now.
+	Expires Time `json:"expires,omitzero" title:"Expires"`
+
+	// The identity of the token's holder; empty means a user with the token's name.
+	//
+	// The issuer defaults to mcpraft in a cluster without an identity provider.
+	User *Principal `json:"user,omitempty" title:"User"`
+
+	// The client that access rules and rate limits see.
+	ClientID string `json:"client_id,omitempty" title:"Client ID"`
+
+	// Allow full access, including the admin API.
+	Admin bool `json:"admin,omitempty" title:"Administrator"`
+
+	// Up to 32 scopes, which grants can require.
+	Scopes []string `json:"scopes,omitempty" title:"Scopes"`
+
+	// The token's only permissions, instead of administrator access.
+	Roles []HeldRole `json:"roles,omitempty" title:"Roles"`
+
+	// Empty means the cluster's session setting.
+	Sessions string `json:"sessions,omitempty" title:"Session storage" enum:"memory,node,replicated"`
 }
 
 // A RoleDocument is a RoleSpec without its name.
 type RoleDocument struct {
-	Description string   `json:"description,omitempty"`
-	Permissions []string `json:"permissions"`
-	Resources   []string `json:"resources"`
-	When        string   `json:"when,omitempty"`
+	Description string `json:"description,omitempty" title:"Description"`
+
+	// Names such as tools.call or upstreams.put, optionally with * at one end.
+	Permissions []string `json:"permissions" title:"Permissions"`
+
+	// Patterns such as server/crm or tool/crm/search_*; a leading ! makes an exception.
+	Resources []string `json:"resources" title:"Resources"`
+
+	// A CEL expression; empty means that the role always applies.
+	When string `json:"when,omitempty" title:"Condition"`
 }
 
 // A HiddenToolsDocument is the spec of the hidden tools. The last rule that matches a tool applies.
 type HiddenToolsDocument struct {
-	Rules []HidingRule `json:"rules"`
+	// The last rule that matches a tool applies.
+	Rules []HidingRule `json:"rules" title:"Rules"`
 }
 
 // A HidingRule hides tools, or shows tools that an earlier rule hides.
 type HidingRule struct {
-	Of   string `json:"of"` // a pattern such as tool/crm/delete_*, or a tool name at /mcp
-	Show bool   `json:"show,omitempty"`
+	// A pattern such as tool/crm/delete_*.
+	//
+	// It can also be a tool name at /mcp.
+	Of string `json:"of" title:"Tools"`
+
+	// Show tools that an earlier rule hides.
+	Show bool `json:"show,omitempty" title:"Show"`
 }
 
 // DocumentKindNames returns the names of DocumentKinds, sorted.

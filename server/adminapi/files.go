@@ -1,10 +1,6 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // Files describes the files of one user at a stdio upstream, or the files that its users share.
 type Files struct {
@@ -13,10 +9,15 @@ type Files struct {
 	Node     string `cbor:"4,keyasint" json:"node"`
 	Since    Time   `cbor:"5,keyasint,omitempty" json:"since,omitzero"`
 
-	Home  string   `cbor:"6,keyasint,omitempty" json:"home,omitempty"`  // the directory on Node; empty if it has no files, or is unknown
+	// The directory on the node. Omitted if it has no files, or the node is unavailable.
+	Home string `cbor:"6,keyasint,omitempty" json:"home,omitempty"`
+
 	Paths []string `cbor:"7,keyasint,omitempty" json:"paths,omitempty"` // outside the home
 	Bytes *int64   `cbor:"8,keyasint,omitempty" json:"bytes,omitempty"` // nil if unknown
-	State string   `cbor:"9,keyasint,omitempty" json:"state,omitempty"`
+
+	// `available`, `unavailable` (the node is down or draining), `missing`, `stranded` (the shared files are on
+	// another node) or `unused` (a copy that no process uses).
+	State string `cbor:"9,keyasint,omitempty" json:"state,omitempty"`
 }
 
 // Values of Files.State.
@@ -31,7 +32,7 @@ const (
 // FilesOnNode summarizes the files of an upstream on one node that have the same state.
 type FilesOnNode struct {
 	Node   string `cbor:"1,keyasint" json:"node"`
-	State  string `cbor:"2,keyasint" json:"state"`
+	State  string `cbor:"2,keyasint" json:"state"` // as in `Files`
 	Users  uint32 `cbor:"3,keyasint,omitempty" json:"users"`
 	Shared bool   `cbor:"4,keyasint,omitempty" json:"shared,omitempty"` // includes the files that all users share
 }
@@ -58,17 +59,17 @@ func FilesOf(f *record.Files) Files {
 // FilesRequest lists the files of a stdio upstream. The last page ends with the unused copies.
 type FilesRequest struct {
 	ReadOptions
-	Alias string `cbor:"10,keyasint" path:"alias"`
-	Node  string `cbor:"11,keyasint,omitempty" query:"node"`
-	User  string `cbor:"12,keyasint,omitempty" query:"user"`
-	After string `cbor:"13,keyasint,omitempty" query:"after"`
-	Limit uint64 `cbor:"14,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+	Alias string `cbor:"10,keyasint" path:"alias" schema:"pattern=^[a-z0-9][a-z0-9-]{0,15}$"`
+	Node  string `cbor:"11,keyasint,omitempty" query:"node"`                                              // return only the files on this node
+	User  string `cbor:"12,keyasint,omitempty" query:"user"`                                              // return only the files of this user
+	After string `cbor:"13,keyasint,omitempty" query:"after"`                                             // pass `next` from the previous page
+	Limit uint64 `cbor:"14,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=1000 default=100"` // 1 to 1000; 0 means 100
 }
 
 // MoveFilesRequest moves or discards files of a stdio upstream. If it fails midway, it can be repeated.
 type MoveFilesRequest struct {
 	WriteOptions
-	Alias         string `cbor:"10,keyasint" json:"-" path:"alias"`
+	Alias         string `cbor:"10,keyasint" json:"-" path:"alias" schema:"pattern=^[a-z0-9][a-z0-9-]{0,15}$"`
 	MoveFilesSpec `body:"json"`
 }
 
@@ -86,18 +87,5 @@ type MovedFiles struct {
 	Count uint64 `cbor:"1,keyasint,omitempty" json:"count"` // of users, plus one for shared files
 }
 
-func (*FilesRequest) op() Op     { return OpFiles }
-func (*MoveFilesRequest) op() Op { return OpMoveFiles }
-
 func (r *FilesRequest) About() Resource     { return one(record.PatternUpstream, r.Alias) }
 func (r *MoveFilesRequest) About() Resource { return one(record.PatternUpstream, r.Alias) }
-
-// Files lists the files of a stdio upstream.
-func (c *Client) Files(ctx context.Context, r *FilesRequest) (Page[Files], Info, error) {
-	return call[Page[Files]](ctx, c, r)
-}
-
-// MoveFiles moves or discards files of a stdio upstream.
-func (c *Client) MoveFiles(ctx context.Context, r *MoveFilesRequest) (MovedFiles, Info, error) {
-	return call[MovedFiles](ctx, c, r)
-}

@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"context"
 	"fmt"
 	"strings"
 
@@ -17,26 +16,41 @@ const (
 
 // A FirewallRule allows or denies matching connections.
 type FirewallRule struct {
-	Protocol    string `cbor:"1,keyasint" json:"protocol"`                        // tcp, udp or icmp
-	Source      string `cbor:"2,keyasint,omitempty" json:"source,omitempty"`      // an address or a prefix, such as 10.1.0.0/16; "" means any
-	Destination string `cbor:"3,keyasint,omitempty" json:"destination,omitempty"` // the node's address, in the same format as Source
-	Port        string `cbor:"4,keyasint,omitempty" json:"port,omitempty"`        // the node's port: mcp, admin, a number or a range such as 8000-8100; "" means mcp and admin for tcp, all ports for udp
-	Action      string `cbor:"5,keyasint" json:"action"`                          // allow or deny
-	Comment     string `cbor:"6,keyasint,omitempty" json:"comment,omitempty"`     // one line of at most 64 characters
+	Protocol string `cbor:"1,keyasint" json:"protocol" title:"Protocol" enum:"tcp,udp,icmp"` // tcp, udp or icmp
+
+	// An address or a prefix, such as 10.1.0.0/16; empty matches any address.
+	Source string `cbor:"2,keyasint,omitempty" json:"source,omitempty" title:"Source"`
+
+	// The node's address or prefix; empty matches any address.
+	Destination string `cbor:"3,keyasint,omitempty" json:"destination,omitempty" title:"Destination"`
+
+	// One of mcp, admin, a number and a range such as 8000-8100; empty means mcp and admin for TCP, and all ports
+	// for UDP.
+	Port string `cbor:"4,keyasint,omitempty" json:"port,omitempty" title:"Port"`
+
+	Action string `cbor:"5,keyasint" json:"action" title:"Action" enum:"allow,deny"` // allow or deny
+
+	// At most 64 characters.
+	Comment string `cbor:"6,keyasint,omitempty" json:"comment,omitempty" title:"Comment" schema:"maxLength=64"`
 }
 
 // A FirewallSpec is an ordered list of firewall rules. The first matching rule applies.
 type FirewallSpec struct {
-	Default string         `cbor:"10,keyasint,omitempty" json:"default"` // allow or deny, for connections to the mcp and admin ports that match no rule; "" means allow
-	Rules   []FirewallRule `cbor:"11,keyasint,omitempty" json:"rules"`   // at most 1,024
+	// Applies to connections to the MCP and admin ports that match no rule.
+	Default string `cbor:"10,keyasint,omitempty" json:"default" title:"Default action" default:"allow" enum:"allow,deny" schema:"optional default=allow"`
+
+	// The first matching rule applies.
+	Rules []FirewallRule `cbor:"11,keyasint,omitempty" json:"rules" title:"Rules" schema:"maxItems=1024"`
 }
 
 // A Firewall is the firewall configuration that is in effect.
 type Firewall struct {
 	FirewallSpec
-	By       *Principal `cbor:"12,keyasint,omitempty" json:"by,omitempty"` // the user who last changed it
-	At       Time       `cbor:"13,keyasint,omitempty" json:"at,omitzero"`  // time of the last change
-	Revision uint64     `cbor:"14,keyasint,omitempty" json:"revision"`     // 0 if never configured
+	By *Principal `cbor:"12,keyasint,omitempty" json:"by,omitempty"` // the user who last changed it
+	At Time       `cbor:"13,keyasint,omitempty" json:"at,omitzero"`  // time of the last change
+
+	// 0 if no rules have been set, in which case all connections are allowed.
+	Revision uint64 `cbor:"14,keyasint,omitempty" json:"revision"`
 }
 
 // FirewallRequest reads the firewall.
@@ -57,10 +71,10 @@ type PutFirewallRequest struct {
 
 // FirewallTest describes a connection to test against the rules.
 type FirewallTest struct {
-	From     string `cbor:"10,keyasint" json:"from"`                         // source address
-	To       string `cbor:"11,keyasint,omitempty" json:"to,omitempty"`       // the node's address; if empty, rules with a destination are skipped
-	Port     string `cbor:"12,keyasint,omitempty" json:"port,omitempty"`     // mcp, admin or a number; "" means mcp for tcp
-	Protocol string `cbor:"13,keyasint,omitempty" json:"protocol,omitempty"` // "" means tcp
+	From     string `cbor:"10,keyasint" json:"from"`                                                                  // source address
+	To       string `cbor:"11,keyasint,omitempty" json:"to,omitempty"`                                                // the node's address; if empty, rules with a destination are skipped
+	Port     string `cbor:"12,keyasint,omitempty" json:"port,omitempty"`                                              // mcp, admin or a number; "" means mcp for tcp
+	Protocol string `cbor:"13,keyasint,omitempty" json:"protocol,omitempty" enum:"tcp,udp,icmp" schema:"default=tcp"` // "" means tcp
 }
 
 // TestFirewallRequest evaluates the rules for a connection. It changes nothing.
@@ -71,33 +85,14 @@ type TestFirewallRequest struct {
 
 // A FirewallVerdict is the response to [TestFirewallRequest].
 type FirewallVerdict struct {
-	Action string `cbor:"1,keyasint" json:"action"`                   // allow or deny
+	Action string `cbor:"1,keyasint" json:"action" enum:"allow,deny"` // allow or deny
 	Rule   int    `cbor:"2,keyasint,omitempty" json:"rule,omitempty"` // 1-based number of the matching rule; 0 if no rule matches
 	Reason string `cbor:"3,keyasint" json:"reason"`                   // human-readable explanation
 }
 
-func (*FirewallRequest) op() Op     { return OpFirewall }
-func (*PutFirewallRequest) op() Op  { return OpPutFirewall }
-func (*TestFirewallRequest) op() Op { return OpTestFirewall }
-
 func (*FirewallRequest) About() Resource     { return cluster }
 func (*PutFirewallRequest) About() Resource  { return cluster }
 func (*TestFirewallRequest) About() Resource { return cluster }
-
-// Firewall returns the firewall configuration.
-func (c *Client) Firewall(ctx context.Context, r *FirewallRequest) (Firewall, Info, error) {
-	return call[Firewall](ctx, c, r)
-}
-
-// PutFirewall replaces the firewall configuration.
-func (c *Client) PutFirewall(ctx context.Context, r *PutFirewallRequest) (Receipt, Info, error) {
-	return call[Receipt](ctx, c, r)
-}
-
-// TestFirewall reports whether the firewall would allow a connection.
-func (c *Client) TestFirewall(ctx context.Context, r *TestFirewallRequest) (FirewallVerdict, Info, error) {
-	return call[FirewallVerdict](ctx, c, r)
-}
 
 // FirewallOf converts a stored firewall configuration to its API form.
 func FirewallOf(f *record.Firewall) Firewall {

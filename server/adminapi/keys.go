@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,12 +10,12 @@ import (
 
 // Protection summarizes a node's encryption at rest.
 type Protection struct {
-	Mode         string   `cbor:"1,keyasint,omitempty" json:"mode,omitempty"` // encrypt or decrypt; empty if not configured
+	Mode         string   `cbor:"1,keyasint,omitempty" json:"mode,omitempty" enum:"encrypt,decrypt"` // encrypt or decrypt; empty if not configured
 	Algorithm    string   `cbor:"2,keyasint,omitempty" json:"algorithm,omitempty"`
-	Encrypted    bool     `cbor:"3,keyasint,omitempty" json:"encrypted"` // all stored data is encrypted
-	Percent      uint32   `cbor:"4,keyasint,omitempty" json:"percent"`   // progress of converting the data to Mode and to the latest data key
-	Roots        []string `cbor:"5,keyasint,omitempty" json:"roots"`     // root keys, each as "name (kind)"
-	Kit          string   `cbor:"6,keyasint,omitempty" json:"kit,omitempty"`
+	Encrypted    bool     `cbor:"3,keyasint,omitempty" json:"encrypted"`     // all stored data is encrypted
+	Percent      uint32   `cbor:"4,keyasint,omitempty" json:"percent"`       // progress of converting the data to Mode and to the latest data key
+	Roots        []string `cbor:"5,keyasint,omitempty" json:"roots"`         // root keys, each as "name (kind)"
+	Kit          string   `cbor:"6,keyasint,omitempty" json:"kit,omitempty"` // ID of the recovery kit
 	KitVerified  Time     `cbor:"7,keyasint,omitempty" json:"kit_verified,omitzero"`
 	FIPS         string   `cbor:"8,keyasint,omitempty" json:"fips,omitempty"`          // FIPS module and mode; empty if off
 	PlainBackups bool     `cbor:"9,keyasint,omitempty" json:"plain_backups,omitempty"` // the node takes unencrypted backups
@@ -88,8 +87,8 @@ func (p *Protection) kit() string {
 
 // Keys describes all keys of a cluster, without key material.
 type Keys struct {
-	Ring      []Key      `json:"ring"`            // the key ring, as seen by the responding node
-	SealedFor []string   `json:"ring_sealed_for"` // IDs of the root keys that decrypt the ring
+	Ring      []Key      `json:"ring"`                              // the key ring, as seen by the responding node
+	SealedFor []string   `json:"ring_sealed_for" schema:"nullable"` // IDs of the root keys that decrypt the ring
 	Nodes     []NodeKeys `json:"nodes"`
 }
 
@@ -97,9 +96,9 @@ type Keys struct {
 type Key struct {
 	ID        string `cbor:"1,keyasint" json:"id"`
 	Algorithm string `cbor:"2,keyasint" json:"algorithm"`
-	KeyLength uint32 `cbor:"3,keyasint" json:"key_length"` // in bits
-	IVLength  uint32 `cbor:"4,keyasint" json:"iv_length"`  // in bits
-	Mode      string `cbor:"5,keyasint" json:"mode"`       // encrypt (used for new data), decrypt (used only for existing data) or upcoming
+	KeyLength uint32 `cbor:"3,keyasint" json:"key_length"`                           // in bits
+	IVLength  uint32 `cbor:"4,keyasint" json:"iv_length"`                            // IV length in bits
+	Mode      string `cbor:"5,keyasint" json:"mode" enum:"encrypt,decrypt,upcoming"` // encrypt (used for new data), decrypt (used only for existing data) or upcoming
 	Created   Time   `cbor:"6,keyasint" json:"created"`
 	Bytes     int64  `cbor:"7,keyasint,omitempty" json:"bytes,omitempty"` // data keys only: approximate number of bytes encrypted with the key
 }
@@ -127,7 +126,7 @@ type NodeKeys struct {
 type RootKey struct {
 	ID      string `cbor:"1,keyasint" json:"id"`
 	Name    string `cbor:"2,keyasint" json:"name"`
-	Kind    string `cbor:"3,keyasint" json:"kind"` // file, pkcs11, vault or program
+	Kind    string `cbor:"3,keyasint" json:"kind" enum:"file,pkcs11,vault,program"` // file, pkcs11, vault or program
 	Where   string `cbor:"4,keyasint" json:"where"`
 	Probed  Time   `cbor:"5,keyasint,omitempty" json:"probed,omitzero"`
 	Problem string `cbor:"6,keyasint,omitempty" json:"problem,omitempty"` // the error from the last probe
@@ -146,7 +145,7 @@ const (
 
 // Sealed describes an object that is encrypted for root keys or backup keys.
 type Sealed struct {
-	Kind     string   `json:"kind"`
+	Kind     string   `json:"kind" enum:"ring,node,backup,segment"`
 	Name     string   `json:"name,omitempty"`
 	At       Time     `json:"at,omitzero"`
 	Keys     []string `json:"keys,omitempty"`      // any one of these keys decrypts it; empty if it is not encrypted
@@ -157,29 +156,8 @@ type Sealed struct {
 
 // KitSpec identifies a recovery kit that was verified to decrypt the cluster's data.
 type KitSpec struct {
-	ID string `json:"id"`
+	ID string `json:"id"` // 16 hexadecimal digits
 }
 
 // About returns the resource that the request applies to.
 func (*KitSpec) About() Resource { return cluster }
-
-// Keys lists the keys of the cluster and of each node.
-func (c *Client) Keys(ctx context.Context) (Keys, error) {
-	return work[Keys](ctx, c, OpKeys, "", nil, nil)
-}
-
-// TestKeys is like [Client.Keys], but every node first tests each of its root keys.
-func (c *Client) TestKeys(ctx context.Context) (Keys, error) {
-	return work[Keys](ctx, c, OpTestKeys, "", nil, nil)
-}
-
-// SealedHeads returns the encryption headers of the key ring, each node's data keys, the backups
-// and a sample of the archived log.
-func (c *Client) SealedHeads(ctx context.Context) ([]Sealed, error) {
-	return work[[]Sealed](ctx, c, OpSealedHeads, "", nil, nil)
-}
-
-// NoteKit records that a recovery kit was verified.
-func (c *Client) NoteKit(ctx context.Context, s *KitSpec) (KitSpec, error) {
-	return work[KitSpec](ctx, c, OpNoteKit, "", s, nil)
-}

@@ -1,9 +1,6 @@
 package adminapi
 
-import (
-	"context"
-	"encoding/json"
-)
+import "encoding/json"
 
 // A NodeLog is an excerpt of the log that a node has written since it started.
 type NodeLog struct {
@@ -15,8 +12,11 @@ type NodeLog struct {
 
 // A NodeLogLine is one line of the log of a node.
 type NodeLogLine struct {
-	Number uint64          `cbor:"10,keyasint" json:"number"` // increases with each line
-	Line   json.RawMessage `cbor:"11,keyasint" json:"line"`   // a JSON object with time, level, msg and any other attributes
+	Number uint64 `cbor:"10,keyasint" json:"number"` // increases with each line, even across node restarts
+
+	// The line as written with `log.format: json`. It has `time`, `level` and `msg`, and `self` is the node. The
+	// other fields depend on the message.
+	Line json.RawMessage `cbor:"11,keyasint" json:"line" schema:"object"`
 }
 
 // Maximum and default of LogsRequest.Limit.
@@ -29,15 +29,9 @@ const (
 type LogsRequest struct {
 	OfNode
 	ReadOptions
-	After uint64 `cbor:"10,keyasint,omitempty" query:"after"` // return the lines after this number, as many as fit; 0 means the latest lines
-	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to MaxNodeLogLines; 0 means DefaultNodeLogLines
-	Level string `cbor:"12,keyasint,omitempty" query:"level"` // minimum level: debug, info, warn or error; empty means all
+	After uint64 `cbor:"10,keyasint,omitempty" query:"after" schema:"minimum=1"`                          // return the lines after this number, as many as fit; 0 means the latest lines
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=2000 default=100"` // 1 to MaxNodeLogLines; 0 means DefaultNodeLogLines
+	Level string `cbor:"12,keyasint,omitempty" query:"level" enum:"debug,info,warn,error"`                // return only lines at this level or above
 }
 
-func (*LogsRequest) op() Op          { return OpLogs }
 func (*LogsRequest) About() Resource { return cluster }
-
-// Logs returns lines from a node's log.
-func (c *Client) Logs(ctx context.Context, r *LogsRequest) (NodeLog, Info, error) {
-	return call[NodeLog](ctx, c, r)
-}

@@ -11,8 +11,8 @@ import (
 // configuration.
 type Member struct {
 	Node      string `cbor:"1,keyasint" json:"node"`
-	Disk      string `cbor:"2,keyasint,omitempty" json:"disk,omitempty"`    // ID of its data directory
-	Process   string `cbor:"3,keyasint,omitempty" json:"process,omitempty"` // ID of its current process
+	Disk      string `cbor:"2,keyasint,omitempty" json:"disk,omitempty"`    // ID of the member's data directory
+	Process   string `cbor:"3,keyasint,omitempty" json:"process,omitempty"` // ID of the member's current process
 	Voter     bool   `cbor:"4,keyasint,omitempty" json:"voter"`
 	Leader    bool   `cbor:"5,keyasint,omitempty" json:"leader"`
 	PeerAddr  string `cbor:"6,keyasint,omitempty" json:"peer_addr,omitempty"`
@@ -36,7 +36,8 @@ type Member struct {
 	// name. That member takes over the vote once it has caught up.
 	Former bool `cbor:"19,keyasint,omitempty" json:"former,omitempty"`
 
-	Commands []string `cbor:"20,keyasint,omitempty" json:"commands,omitempty"` // configured names of the commands that it can run as stdio upstreams
+	// Names of the commands in the member's configuration that it can run as stdio servers.
+	Commands []string `cbor:"20,keyasint,omitempty" json:"commands,omitempty"`
 
 	Runners []record.Runner `cbor:"30,keyasint,omitempty" json:"runners,omitempty"` // the commands that run packages
 
@@ -52,32 +53,32 @@ type MembersRequest struct{ ReadOptions }
 // and been stable for 10 s.
 type AddMemberRequest struct {
 	WriteOptions
-	Node       string `cbor:"10,keyasint" json:"-" path:"node"`
+	Node       string `cbor:"10,keyasint" json:"-" path:"node" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 	MemberSpec `body:"json"`
 }
 
 // A MemberSpec describes a node to add to the cluster.
 type MemberSpec struct {
-	PeerAddr string `cbor:"11,keyasint" json:"peer_addr"` // host:port of its peer port
+	PeerAddr string `cbor:"11,keyasint" json:"peer_addr"` // the host:port of the node's peer listener
 }
 
 // PromoteMemberRequest makes a node a voter immediately.
 type PromoteMemberRequest struct {
 	WriteOptions
-	Node string `cbor:"10,keyasint" path:"node"`
+	Node string `cbor:"10,keyasint" path:"node" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 }
 
 // DemoteMemberRequest makes a node a non-voter. The node retains its data and continues to serve.
 type DemoteMemberRequest struct {
 	WriteOptions
-	Node string `cbor:"10,keyasint" path:"node"`
+	Node string `cbor:"10,keyasint" path:"node" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 }
 
 // DrainMemberRequest gives load balancers notice of a node's restart. The node fails its readiness check until it
 // restarts, for at most two minutes, and continues to serve.
 type DrainMemberRequest struct {
 	WriteOptions
-	Node   string `cbor:"10,keyasint" path:"node"`
+	Node   string `cbor:"10,keyasint" path:"node" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 	Cancel bool   `cbor:"11,keyasint,omitempty" query:"cancel"` // make the node ready again
 }
 
@@ -85,8 +86,11 @@ type DrainMemberRequest struct {
 // which requires an empty data directory.
 type RemoveMemberRequest struct {
 	WriteOptions
-	Node   string `cbor:"10,keyasint" path:"node"`
-	Revoke bool   `cbor:"11,keyasint,omitempty" query:"revoke"` // also revoke its certificates, even if it is not a member
+	Node string `cbor:"10,keyasint" path:"node" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
+
+	// Also revoke the node's current peer certificates, even if it is no longer a member. Send the request to
+	// another node.
+	Revoke bool `cbor:"11,keyasint,omitempty" query:"revoke"`
 }
 
 // A MemberChange is the response to a membership change. Membership is managed by Raft itself.
@@ -127,16 +131,6 @@ type Cluster struct {
 	Name string `cbor:"3,keyasint" json:"cluster_name"`
 }
 
-func (*MembersRequest) op() Op        { return OpMembers }
-func (*AddMemberRequest) op() Op      { return OpAddMember }
-func (*PromoteMemberRequest) op() Op  { return OpPromoteMember }
-func (*DemoteMemberRequest) op() Op   { return OpDemoteMember }
-func (*DrainMemberRequest) op() Op    { return OpDrainMember }
-func (*RemoveMemberRequest) op() Op   { return OpRemoveMember }
-func (*LeaderRequest) op() Op         { return OpLeader }
-func (*TransferLeaderRequest) op() Op { return OpTransferLeader }
-func (*InitClusterRequest) op() Op    { return OpInitCluster }
-
 func (*MembersRequest) About() Resource         { return some(record.PatternMember) }
 func (r *AddMemberRequest) About() Resource     { return one(record.PatternMember, r.Node) }
 func (r *PromoteMemberRequest) About() Resource { return one(record.PatternMember, r.Node) }
@@ -146,46 +140,6 @@ func (r *RemoveMemberRequest) About() Resource  { return one(record.PatternMembe
 func (*LeaderRequest) About() Resource          { return cluster }
 func (*TransferLeaderRequest) About() Resource  { return cluster }
 func (*InitClusterRequest) About() Resource     { return cluster }
-
-// Members lists the nodes of the cluster.
-func (c *Client) Members(ctx context.Context, r *MembersRequest) (Page[Member], Info, error) {
-	return call[Page[Member]](ctx, c, r)
-}
-
-// AddMember adds a running node to the cluster.
-func (c *Client) AddMember(ctx context.Context, r *AddMemberRequest) (MemberChange, Info, error) {
-	return call[MemberChange](ctx, c, r)
-}
-
-// PromoteMember makes a node a voter.
-func (c *Client) PromoteMember(ctx context.Context, r *PromoteMemberRequest) (MemberChange, Info, error) {
-	return call[MemberChange](ctx, c, r)
-}
-
-// DemoteMember makes a node a non-voter.
-func (c *Client) DemoteMember(ctx context.Context, r *DemoteMemberRequest) (MemberChange, Info, error) {
-	return call[MemberChange](ctx, c, r)
-}
-
-// DrainMember returns when load balancers have had time to avoid a node.
-func (c *Client) DrainMember(ctx context.Context, r *DrainMemberRequest) (MemberChange, Info, error) {
-	return call[MemberChange](ctx, c, r)
-}
-
-// RemoveMember removes a node.
-func (c *Client) RemoveMember(ctx context.Context, r *RemoveMemberRequest) (MemberChange, Info, error) {
-	return call[MemberChange](ctx, c, r)
-}
-
-// Leader returns the current leader.
-func (c *Client) Leader(ctx context.Context, r *LeaderRequest) (Leader, Info, error) {
-	return call[Leader](ctx, c, r)
-}
-
-// TransferLeader transfers leadership and returns the new leader.
-func (c *Client) TransferLeader(ctx context.Context, r *TransferLeaderRequest) (Leader, Info, error) {
-	return call[Leader](ctx, c, r)
-}
 
 // InitCluster bootstraps a single-node cluster. It fails if the client has more than one address,
 // because the request could reach any of them.

@@ -1,7 +1,5 @@
 package adminapi
 
-import "context"
-
 // ReloadConfigRequest makes nodes read their configuration files again. It carries no settings.
 type ReloadConfigRequest struct {
 	WriteOptions
@@ -17,7 +15,7 @@ type ConfigReload struct {
 type NodeReload struct {
 	Node          string   `cbor:"1,keyasint" json:"node"`
 	Changed       []string `cbor:"2,keyasint,omitempty" json:"changed,omitempty"`        // keys that took effect
-	RestartNeeded []string `cbor:"3,keyasint,omitempty" json:"restart_needed,omitempty"` // keys that did not
+	RestartNeeded []string `cbor:"3,keyasint,omitempty" json:"restart_needed,omitempty"` // the keys that did not take effect
 	Error         string   `cbor:"4,keyasint,omitempty" json:"error,omitempty"`
 	Invalid       bool     `cbor:"5,keyasint,omitempty" json:"invalid,omitempty"` // the error is in the node's files, and nothing changed
 	Ignored       []string `cbor:"6,keyasint,omitempty" json:"ignored,omitempty"` // changed keys that apply only to a new cluster
@@ -30,27 +28,14 @@ type ConfigDiffRequest struct{ ReadOptions }
 type ConfigDiff struct {
 	Nodes       []string           `cbor:"1,keyasint" json:"nodes"` // the compared nodes
 	Differences []ConfigDifference `cbor:"2,keyasint" json:"differences"`
-	NotCompared map[string]string  `cbor:"3,keyasint,omitempty" json:"not_compared,omitempty"` // the reason, by node
+	NotCompared map[string]string  `cbor:"3,keyasint,omitempty" json:"not_compared,omitempty"` // the reason for each other member
 }
 
 // A ConfigDifference is a key with its value on each node that has the key. Secrets are redacted.
 type ConfigDifference struct {
 	Key    string            `cbor:"1,keyasint" json:"key"`
-	Values map[string]string `cbor:"2,keyasint" json:"values"`
+	Values map[string]string `cbor:"2,keyasint" json:"values"` // the value on each node that has the key
 }
-
-func (*ReloadConfigRequest) op() Op { return OpReloadConfig }
-func (*ConfigDiffRequest) op() Op   { return OpConfigDiff }
 
 func (*ReloadConfigRequest) About() Resource { return cluster }
 func (*ConfigDiffRequest) About() Resource   { return cluster }
-
-// ReloadConfig makes nodes read their configuration files again. It succeeds even if some nodes fail.
-func (c *Client) ReloadConfig(ctx context.Context, r *ReloadConfigRequest) (ConfigReload, Info, error) {
-	return call[ConfigReload](ctx, c, r)
-}
-
-// ConfigDiff returns the settings that differ between nodes.
-func (c *Client) ConfigDiff(ctx context.Context, r *ConfigDiffRequest) (ConfigDiff, Info, error) {
-	return call[ConfigDiff](ctx, c, r)
-}

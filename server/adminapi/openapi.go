@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"context"
 	"encoding/json"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -16,21 +15,23 @@ type ConvertOpenAPIRequest struct {
 
 // A ConversionSpec is the body of [ConvertOpenAPIRequest].
 type ConversionSpec struct {
-	Document string            `json:"document"`       // JSON or YAML, without references to other files
-	URL      string            `json:"url,omitempty"`  // replaces the description's server
-	Only     []string          `json:"only,omitempty"` // patterns of names; the default is all operations
-	Set      map[string]string `json:"set,omitempty"`  // constant arguments
+	// Swagger 2.0 or OpenAPI 3.0 to 3.2, as JSON or YAML of at most 4 MiB, without references to other files.
+	Document string `json:"document"`
+
+	URL  string            `json:"url,omitempty"`  // replaces the description's server
+	Only []string          `json:"only,omitempty"` // patterns of names; the default is all operations
+	Set  map[string]string `json:"set,omitempty"`  // constant arguments
 
 	// Headers and Query name the parameters that the credential supplies.
 	Headers []string `json:"headers,omitempty"`
-	Query   []string `json:"query,omitempty"`
+	Query   []string `json:"query,omitempty"` // the query parameters that the credential supplies
 }
 
 // A Conversion is the response to [ConvertOpenAPIRequest].
 type Conversion struct {
 	Title    string             `json:"title"`
 	Version  string             `json:"version"`
-	URL      string             `json:"url,omitempty"`
+	URL      string             `json:"url,omitempty"` // the base URL, if it is known
 	Tools    []ConvertedTool    `json:"tools"`
 	Skipped  []SkippedOperation `json:"skipped"`
 	Schemes  []SecurityScheme   `json:"schemes"`
@@ -39,9 +40,9 @@ type Conversion struct {
 
 // A ConvertedTool is an operation for [UpstreamSpec].
 type ConvertedTool struct {
-	Operation json.RawMessage `json:"operation"`
+	Operation json.RawMessage `json:"operation" schema:"object"` // an element of an upstream's operations
 	Tags      []string        `json:"tags,omitempty"`
-	Tokens    int             `json:"tokens"`
+	Tokens    int             `json:"tokens"` // the estimated size in a model's context
 	Warnings  []string        `json:"warnings,omitempty"`
 }
 
@@ -54,17 +55,13 @@ type SkippedOperation struct {
 
 // A SecurityScheme is a kind of authentication that the converted operations accept.
 type SecurityScheme struct {
-	Kind         string   `json:"kind"`
+	// Such as header, query, basic, bearer, authorizationCode or clientCredentials.
+	Kind string `json:"kind"`
+
 	Name         string   `json:"name,omitempty"` // of the header or query parameter
 	AuthorizeURL string   `json:"authorize_url,omitempty"`
 	TokenURL     string   `json:"token_url,omitempty"`
-	Scopes       []string `json:"scopes,omitempty"`
+	Scopes       []string `json:"scopes,omitempty"` // the scopes of the converted operations
 }
 
-func (*ConvertOpenAPIRequest) op() Op          { return OpConvertOpenAPI }
 func (*ConvertOpenAPIRequest) About() Resource { return some(record.PatternUpstream) }
-
-// ConvertOpenAPI converts an API description on the responding node.
-func (c *Client) ConvertOpenAPI(ctx context.Context, r *ConvertOpenAPIRequest) (Conversion, Info, error) {
-	return call[Conversion](ctx, c, r)
-}

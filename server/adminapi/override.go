@@ -1,10 +1,6 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // OverrideToolsRequest adds an override to an upstream, in place of its override for the same tools. It does
 // not accept an IdempotencyKey. IfMatch is a revision of the upstream.
@@ -15,12 +11,12 @@ type OverrideToolsRequest struct {
 
 // An OverrideToolsSpec is the body of [OverrideToolsRequest].
 type OverrideToolsSpec struct {
-	Tools  string                     `cbor:"10,keyasint" json:"tools"` // a pattern or a name at /mcp, of one upstream, such as crm__*
-	Except []string                   `cbor:"11,keyasint,omitempty" json:"except,omitempty"`
-	Set    map[string]record.JSONText `cbor:"12,keyasint,omitempty" json:"set,omitempty"`
+	Tools  string                     `cbor:"10,keyasint" json:"tools"`                       // a pattern or a name at /mcp, of one upstream, such as crm__*
+	Except []string                   `cbor:"11,keyasint,omitempty" json:"except,omitempty"`  // names or patterns in the same form
+	Set    map[string]record.JSONText `cbor:"12,keyasint,omitempty" json:"set,omitempty"`     // the JSON value of each fixed argument
 	Hint   string                     `cbor:"13,keyasint,omitempty" json:"hint,omitempty"`    // read_only applies to the tools that are listed now
 	Remove bool                       `cbor:"14,keyasint,omitempty" json:"remove,omitempty"`  // remove the override instead
-	DryRun bool                       `cbor:"15,keyasint,omitempty" json:"dry_run,omitempty"` // store nothing
+	DryRun bool                       `cbor:"15,keyasint,omitempty" json:"dry_run,omitempty"` // report the effect, and store nothing
 }
 
 // OverriddenTools is the response to [OverrideToolsRequest].
@@ -40,10 +36,4 @@ type WithheldTool struct {
 	Reason string `cbor:"2,keyasint" json:"reason"`
 }
 
-func (*OverrideToolsRequest) op() Op          { return OpOverrideTools }
 func (*OverrideToolsRequest) About() Resource { return some(record.PatternTool) }
-
-// OverrideTools adds or removes an override.
-func (c *Client) OverrideTools(ctx context.Context, r *OverrideToolsRequest) (OverriddenTools, Info, error) {
-	return call[OverriddenTools](ctx, c, r)
-}

@@ -1,14 +1,11 @@
 package adminapi
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // PITR is the status of point-in-time recovery. It reports how much of the cluster's history could
 // be restored if all nodes were lost now.
 type PITR struct {
-	Enabled     bool   `json:"enabled"` // on the responding node
+	Enabled     bool   `json:"enabled"` // whether the log archive is enabled on the responding node
 	Destination string `json:"destination"`
 	Problem     string `json:"problem,omitempty"` // set if the destination could not be read; Restorable and Gaps are then unknown
 	Timeline    string `json:"timeline"`
@@ -61,7 +58,7 @@ type PITRGap struct {
 	Timeline string `json:"timeline"`
 	First    uint64 `json:"first"` // inclusive log indexes; First > Last means that only the link is broken
 	Last     uint64 `json:"last"`
-	Reason   string `json:"reason"` // recorded, missing, tip or no_backup
+	Reason   string `json:"reason" enum:"recorded,missing,tip,no_backup"` // recorded, missing, tip or no_backup
 	Text     string `json:"text"`
 }
 
@@ -70,7 +67,7 @@ type PITRPoint struct {
 	At       string `json:"at,omitempty"`
 	Timeline string `json:"timeline"`
 	Index    uint64 `json:"index"`
-	Kind     string `json:"kind"` // backup, label, gap, log, tip or change
+	Kind     string `json:"kind" enum:"backup,label,gap,log,tip,change"` // backup, label, gap, log, tip or change
 	Name     string `json:"name,omitempty"`
 	Last     uint64 `json:"last,omitempty"` // for a gap, its last index
 	By       string `json:"by,omitempty"`   // for a change, the caller who made it
@@ -115,12 +112,12 @@ type PITRLabel struct {
 
 // PITRTimelineSpec selects the timeline events to list.
 type PITRTimelineSpec struct {
-	Since Duration `json:"since,omitempty"` // how far back to list; 0 means one day
+	Since Duration `json:"since,omitempty" schema:"default=24h"` // how far back to list; 0 means one day
 
 	// Around, if set, replaces Since and selects all changes within Window before and after this
 	// time. This query reads the archived log.
 	Around Time     `json:"around,omitzero"`
-	Window Duration `json:"window,omitempty"` // 0 means one minute
+	Window Duration `json:"window,omitempty" schema:"default=1m"` // with `around`, how much time to include before and after
 }
 
 const defaultWindow = time.Minute
@@ -162,52 +159,7 @@ type RestoreStep struct {
 	Command string `json:"command"`
 }
 
-// PlanRestore locates a point in the log archive. It changes nothing.
-func (c *Client) PlanRestore(ctx context.Context, s RestorePointSpec) (RestorePoint, error) {
-	return work[RestorePoint](ctx, c, OpPlanRestore, "", s, nil)
-}
-
 // PITRLabelSpec holds the name of a new label.
 type PITRLabelSpec struct {
-	Name string `json:"name"`
-}
-
-// PITR returns the status of the log archive.
-func (c *Client) PITR(ctx context.Context) (PITR, error) {
-	return work[PITR](ctx, c, OpPITR, "", nil, nil)
-}
-
-// PITRTimeline lists restore points in order.
-func (c *Client) PITRTimeline(ctx context.Context, s PITRTimelineSpec) (Page[PITRPoint], error) {
-	return work[Page[PITRPoint]](ctx, c, OpPITRTimeline, "", s, nil)
-}
-
-// PITRGaps lists the ranges that cannot be restored.
-func (c *Client) PITRGaps(ctx context.Context) (Page[PITRGap], error) {
-	return work[Page[PITRGap]](ctx, c, OpPITRGaps, "", nil, nil)
-}
-
-// VerifyPITR reads the whole archive. It reports damage in the result, not as an error.
-func (c *Client) VerifyPITR(ctx context.Context, told Progress) (PITRVerification, error) {
-	return work[PITRVerification](ctx, c, OpVerifyPITR, "", nil, told)
-}
-
-// FlushPITR waits until all previously acknowledged writes are archived.
-func (c *Client) FlushPITR(ctx context.Context) (PITR, error) {
-	return work[PITR](ctx, c, OpFlushPITR, "", nil, nil)
-}
-
-// LabelPITR labels the current position of the log.
-func (c *Client) LabelPITR(ctx context.Context, s PITRLabelSpec) (PITRLabel, error) {
-	return work[PITRLabel](ctx, c, OpLabelPITR, "", s, nil)
-}
-
-// PITRLabels lists the labels, sorted by name.
-func (c *Client) PITRLabels(ctx context.Context) (Page[PITRLabel], error) {
-	return work[Page[PITRLabel]](ctx, c, OpPITRLabels, "", nil, nil)
-}
-
-// RemovePITRLabel removes a label. The restore point is not affected.
-func (c *Client) RemovePITRLabel(ctx context.Context, name string) (PITRLabel, error) {
-	return work[PITRLabel](ctx, c, OpRemovePITRLabel, name, nil, nil)
+	Name string `json:"name" schema:"optional maxLength=64"`
 }

@@ -4,14 +4,22 @@ import "slices"
 
 // A Problem is one entry of the list that status, doctor and the console show.
 type Problem struct {
-	Level    string `cbor:"1,keyasint" json:"level"`
-	Kind     string `cbor:"2,keyasint" json:"kind"` // later releases can add kinds
+	// Only `fail` degrades the cluster. `unknown` means that the list can be incomplete.
+	Level string `cbor:"1,keyasint" json:"level" enum:"fail,unknown,warn,notice"`
+
+	// `cluster`, `disk_space`, `upstream_down`, `upstream_errors`, `upstream_degraded`, `upstream_login`,
+	// `upstream_review`, `upstream_override`, `upstream_files`, `rule_unmatched`, `scim`, `sign_in`, `denials`,
+	// `group_empty`, `claim_absent` or `token`. Later releases can add kinds.
+	Kind string `cbor:"2,keyasint" json:"kind"`
+
 	Text     string `cbor:"3,keyasint" json:"text"`
 	NextStep string `cbor:"4,keyasint,omitempty" json:"next_step,omitempty"` // empty if Text includes it
 	Upstream string `cbor:"5,keyasint,omitempty" json:"upstream,omitempty"`
 	Node     string `cbor:"6,keyasint,omitempty" json:"node,omitempty"`
 	Cause    string `cbor:"7,keyasint,omitempty" json:"cause,omitempty"` // as in the audit events of calls
-	Name     string `cbor:"8,keyasint,omitempty" json:"name,omitempty"`  // for ProblemCluster: the alarm, or a state such as no_leader
+
+	// For the kind `cluster`: the alarm, or `no_leader`, `unreachable`, `data_lost` or `not_ready`.
+	Name string `cbor:"8,keyasint,omitempty" json:"name,omitempty"`
 
 	// State is the part of Text that states the condition of the upstream, such as "is degraded".
 	State string `cbor:"9,keyasint,omitempty" json:"state,omitempty"`

@@ -3,7 +3,8 @@ package adminapi
 // OfNode is embedded in requests that concern one node. Any node accepts such a request and
 // forwards it to the named node.
 type OfNode struct {
-	Node string `cbor:"9,keyasint,omitempty" json:"-" query:"node"` // empty means the node that receives the request
+	// The node to query. The responding node forwards the request. Defaults to the responding node.
+	Node string `cbor:"9,keyasint,omitempty" json:"-" query:"node"`
 }
 
 // At returns the name of the target node.

@@ -6,9 +6,9 @@ import "github.com/mcpraft/mcpraft/fsm/record"
 type Sandbox struct {
 	Node     string `cbor:"10,keyasint" json:"node"`
 	Command  string `cbor:"11,keyasint" json:"command"`
-	Level    string `cbor:"12,keyasint,omitempty" json:"level,omitempty"`    // off, shield or strict; "" if the node cannot run the command
-	Enforced string `cbor:"13,keyasint,omitempty" json:"enforced,omitempty"` // the highest level whose restrictions all hold
-	Detail   string `cbor:"14,keyasint,omitempty" json:"detail,omitempty"`   // what is missing or restricted, or why the node cannot run the command
+	Level    string `cbor:"12,keyasint,omitempty" json:"level,omitempty" enum:"off,shield,strict"`    // off, shield or strict; "" if the node cannot run the command
+	Enforced string `cbor:"13,keyasint,omitempty" json:"enforced,omitempty" enum:"off,shield,strict"` // the highest level whose file and network restrictions all hold
+	Detail   string `cbor:"14,keyasint,omitempty" json:"detail,omitempty"`                            // what is missing or restricted, or why the node cannot run the command
 }
 
 // SandboxOf converts an entry of a node's member record.
@@ -34,12 +34,13 @@ type SandboxStatus struct {
 
 // A ProcessNetwork describes the use of a sandbox's proxy by one process.
 type ProcessNetwork struct {
-	Hosts []HostUse `cbor:"10,keyasint" json:"hosts"` // in order of first use
+	// The hosts that the process's sandbox has denied or observed, in order of first use.
+	Hosts []HostUse `cbor:"10,keyasint" json:"hosts"`
 }
 
 // A HostUse counts the connections to one host that a sandbox denied or observed.
 type HostUse struct {
 	Host        string `cbor:"10,keyasint" json:"host"`                       // HOST:PORT, or a placeholder in parentheses
 	Connections uint64 `cbor:"11,keyasint" json:"connections"`                // since the process started
-	Denied      string `cbor:"12,keyasint,omitempty" json:"denied,omitempty"` // the reason; "" if the connections were allowed
+	Denied      string `cbor:"12,keyasint,omitempty" json:"denied,omitempty"` // Why the connections were denied. Absent if they were allowed.
 }

@@ -1,10 +1,6 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // ResourceMetadataPath is where the admin port names the authorization server for mcpraft login
 // (RFC 9728). It needs no token, and exists only if the cluster has auth.sign_in.
@@ -14,15 +10,18 @@ const ResourceMetadataPath = "/.well-known/oauth-protected-resource"
 type SignIn struct {
 	ID         string    `cbor:"10,keyasint" json:"id"`
 	User       Principal `cbor:"11,keyasint" json:"user"`
-	Client     string    `cbor:"12,keyasint" json:"client_id"`                       // as rules and audit events name it
+	Client     string    `cbor:"12,keyasint" json:"client_id"`                       // the client's ID in rules and audit events
 	ClientName string    `cbor:"13,keyasint,omitempty" json:"client_name,omitempty"` // chosen by the client
-	Endpoint   string    `cbor:"14,keyasint,omitempty" json:"endpoint,omitempty"`    // the only MCP path that it is valid for
-	Scopes     []string  `cbor:"15,keyasint,omitempty" json:"scopes,omitempty"`
-	Admin      bool      `cbor:"16,keyasint,omitempty" json:"admin,omitempty"` // also valid for the admin API
-	Created    Time      `cbor:"17,keyasint,omitempty" json:"created,omitzero"`
-	Refreshed  Time      `cbor:"18,keyasint,omitempty" json:"refreshed,omitzero"`
-	Expires    Time      `cbor:"19,keyasint,omitempty" json:"expires,omitzero"` // unless it is refreshed
-	Ended      Time      `cbor:"20,keyasint,omitempty" json:"ended,omitzero"`   // only in audit events
+
+	// The only MCP path that the tokens are valid for. If absent, they are valid for all.
+	Endpoint string `cbor:"14,keyasint,omitempty" json:"endpoint,omitempty"`
+
+	Scopes    []string `cbor:"15,keyasint,omitempty" json:"scopes,omitempty"`
+	Admin     bool     `cbor:"16,keyasint,omitempty" json:"admin,omitempty"` // also valid for the admin API
+	Created   Time     `cbor:"17,keyasint,omitempty" json:"created,omitzero"`
+	Refreshed Time     `cbor:"18,keyasint,omitempty" json:"refreshed,omitzero"`
+	Expires   Time     `cbor:"19,keyasint,omitempty" json:"expires,omitzero"` // when the sign-in ends unless it is refreshed
+	Ended     Time     `cbor:"20,keyasint,omitempty" json:"ended,omitzero"`   // only in audit events
 }
 
 // SignInOf converts a record.
@@ -36,36 +35,28 @@ func SignInOf(s *record.SignIn) SignIn {
 // SignInsRequest lists the valid sign-ins, sorted by ID.
 type SignInsRequest struct {
 	ReadOptions
-	User  string `cbor:"10,keyasint,omitempty" query:"user"` // ISSUER#NAME
-	After string `cbor:"11,keyasint,omitempty" query:"after"`
-	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+	User  string `cbor:"10,keyasint,omitempty" query:"user"`                                              // return only the sign-ins of this user, as `ISSUER#NAME`
+	After string `cbor:"11,keyasint,omitempty" query:"after"`                                             // pass `next` from the previous page
+	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=1000 default=100"` // 1 to 1000; 0 means 100
 }
 
 // SignOutRequest ends all sign-ins of a user, or only the one with the given ID.
 type SignOutRequest struct {
 	WriteOptions
-	User string `cbor:"10,keyasint" query:"user"` // ISSUER#NAME
-	ID   string `cbor:"11,keyasint,omitempty" query:"id"`
-	All  bool   `cbor:"12,keyasint,omitempty" query:"all"` // also end the provider's JWTs, and API tokens that act as the user
+	User string `cbor:"10,keyasint" query:"user" schema:"required"` // ISSUER#NAME
+
+	// End only this sign-in. If absent, the user's tokens from the identity provider are also removed.
+	ID string `cbor:"11,keyasint,omitempty" query:"id"`
+
+	// Also end the identity provider's existing JWTs, and the API tokens that act as the user.
+	All bool `cbor:"12,keyasint,omitempty" query:"all"`
 }
 
 // SignedOut is the result of [SignOutRequest].
 type SignedOut struct {
-	Ended uint64 `cbor:"10,keyasint,omitempty" json:"ended"`
+	Ended uint64 `cbor:"10,keyasint,omitempty" json:"ended"`          // the number of sign-ins that were ended
 	Note  string `cbor:"11,keyasint,omitempty" json:"note,omitempty"` // a warning if the user is unknown, or if some sessions remain
 }
 
-func (*SignInsRequest) op() Op          { return OpSignIns }
-func (*SignOutRequest) op() Op          { return OpSignOut }
 func (*SignInsRequest) About() Resource { return cluster }
 func (*SignOutRequest) About() Resource { return cluster }
-
-// SignIns lists the clients that users have signed in.
-func (c *Client) SignIns(ctx context.Context, r *SignInsRequest) (Page[SignIn], Info, error) {
-	return call[Page[SignIn]](ctx, c, r)
-}
-
-// SignOut ends sign-ins.
-func (c *Client) SignOut(ctx context.Context, r *SignOutRequest) (SignedOut, Info, error) {
-	return call[SignedOut](ctx, c, r)
-}

@@ -21,7 +21,7 @@ const StallTimeout = 30 * time.Second
 // contains every write that was acknowledged before the request was sent.
 type SnapshotRequest struct {
 	ReadOptions
-	Compression string `query:"compression"` // zstd or none; empty means zstd
+	Compression string `query:"compression" enum:"zstd,none" schema:"default=zstd"` // zstd or none; empty means zstd
 }
 
 // Snapshot streams a snapshot file to take, which must read it to the end. It tries the nodes in

@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -53,22 +52,22 @@ type SourceEntryRequest struct {
 
 // An EntryReference is the body of [SourceEntryRequest].
 type EntryReference struct {
-	Source  string `json:"source,omitempty"` // required if several sources are enabled
-	Name    string `json:"name"`
-	Version string `json:"version,omitempty"` // "" means the latest
+	Source  string `json:"source,omitempty"`       // required if several sources are enabled
+	Name    string `json:"name" schema:"optional"` // a full name, such as `com.example/tracker`
+	Version string `json:"version,omitempty"`      // "" means the latest
 }
 
 // A SourceEntry is the response to [SourceEntryRequest].
 type SourceEntry struct {
 	Source string          `json:"source"`
-	Entry  json.RawMessage `json:"entry"` // the source's response
+	Entry  json.RawMessage `json:"entry" schema:"object"` // the source's response
 }
 
 // UpdatesRequest lists the upstreams that have an origin, with the results of their last checks.
 type UpdatesRequest struct {
 	ReadOptions
 	After string `query:"after"`
-	Limit uint64 `query:"limit"` // 1 to 1000; 0 means 100
+	Limit uint64 `query:"limit" schema:"maximum=1000 default=100"` // 1 to 1000; 0 means 100
 }
 
 // CheckUpdatesRequest checks the origins of upstreams now.
@@ -86,10 +85,10 @@ type Update struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
 	Latest  string `json:"latest,omitempty"`
-	Status  string `json:"status,omitempty"`  // current, outdated, deprecated, deleted or altered; "" until a check succeeds
-	Message string `json:"message,omitempty"` // the publisher's reason for the status
-	Checked Time   `json:"checked,omitzero"`  // the last successful check
-	Error   string `json:"error,omitempty"`   // why the last attempt failed
+	Status  string `json:"status,omitempty" enum:"current,outdated,deprecated,deleted,altered"` // current, outdated, deprecated, deleted or altered; "" until a check succeeds
+	Message string `json:"message,omitempty"`                                                   // the publisher's reason for the status
+	Checked Time   `json:"checked,omitzero"`                                                    // the last successful check
+	Error   string `json:"error,omitempty"`                                                     // why the last attempt failed
 }
 
 // Notice returns a message about u, or "" if there is nothing to report.
@@ -105,32 +104,7 @@ func (u *Update) Notice() string {
 	return ""
 }
 
-func (*SearchRequest) op() Op       { return OpSearch }
-func (*SourceEntryRequest) op() Op  { return OpSourceEntry }
-func (*UpdatesRequest) op() Op      { return OpUpdates }
-func (*CheckUpdatesRequest) op() Op { return OpCheckUpdates }
-
 func (*SearchRequest) About() Resource       { return someSources }
 func (*EntryReference) About() Resource      { return someSources }
 func (*UpdatesRequest) About() Resource      { return some(record.PatternUpstream) }
 func (*CheckUpdatesRequest) About() Resource { return some(record.PatternUpstream) }
-
-// Search searches sources.
-func (c *Client) Search(ctx context.Context, r *SearchRequest) (SearchResults, Info, error) {
-	return call[SearchResults](ctx, c, r)
-}
-
-// SourceEntry returns an entry that has the requested name and version, and is not deleted.
-func (c *Client) SourceEntry(ctx context.Context, r *SourceEntryRequest) (SourceEntry, Info, error) {
-	return call[SourceEntry](ctx, c, r)
-}
-
-// Updates lists stored results, and contacts no source.
-func (c *Client) Updates(ctx context.Context, r *UpdatesRequest) (Page[Update], Info, error) {
-	return call[Page[Update]](ctx, c, r)
-}
-
-// CheckUpdates checks the upstreams that the caller is allowed to refresh, and stores the results.
-func (c *Client) CheckUpdates(ctx context.Context, r *CheckUpdatesRequest) (CheckedUpdates, Info, error) {
-	return call[CheckedUpdates](ctx, c, r)
-}

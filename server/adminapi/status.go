@@ -12,8 +12,8 @@ type Status struct {
 	ClusterID      string   `cbor:"2,keyasint,omitempty" json:"cluster_id,omitempty"`
 	ClusterName    string   `cbor:"3,keyasint,omitempty" json:"cluster_name,omitempty"`
 	ClusterVersion uint32   `cbor:"4,keyasint,omitempty" json:"cluster_version"`
-	Role           string   `cbor:"5,keyasint,omitempty" json:"role"`   // leader, follower, candidate, replica (non-voter) or shutdown
-	Leader         string   `cbor:"6,keyasint,omitempty" json:"leader"` // node name; empty if no leader is known
+	Role           string   `cbor:"5,keyasint,omitempty" json:"role" enum:"leader,follower,candidate,replica,shutdown"` // leader, follower, candidate, replica (non-voter) or shutdown
+	Leader         string   `cbor:"6,keyasint,omitempty" json:"leader"`                                                 // node name; empty if no leader is known
 	Term           uint64   `cbor:"7,keyasint,omitempty" json:"term"`
 	Applied        uint64   `cbor:"8,keyasint,omitempty" json:"applied_index"`
 	Committed      uint64   `cbor:"9,keyasint,omitempty" json:"committed_index"`
@@ -22,7 +22,7 @@ type Status struct {
 	Revision       uint64   `cbor:"12,keyasint,omitempty" json:"revision"`
 	LogTime        Time     `cbor:"13,keyasint,omitempty" json:"log_time,omitzero"`
 	Digest         string   `cbor:"14,keyasint,omitempty" json:"digest"`
-	Staleness      Duration `cbor:"15,keyasint,omitempty" json:"staleness"` // upper bound measured by this node; -1ms if unknown
+	Staleness      Duration `cbor:"15,keyasint,omitempty" json:"staleness"` // upper bound on the node's staleness, or -1ms if unknown
 	Ready          bool     `cbor:"16,keyasint,omitempty" json:"ready"`
 	Checks         []Check  `cbor:"17,keyasint,omitempty" json:"checks"`
 	Sessions       uint64   `cbor:"18,keyasint,omitempty" json:"sessions"`   // live replicated sessions
@@ -34,7 +34,7 @@ type Status struct {
 	Alarms         []string `cbor:"24,keyasint,omitempty" json:"alarms,omitempty"` // messages that need an operator's attention
 	Members        []Member `cbor:"25,keyasint,omitempty" json:"members"`
 	FirstLog       uint64   `cbor:"26,keyasint,omitempty" json:"first_log_index"` // earlier entries have been truncated from the log
-	Messages       uint64   `cbor:"27,keyasint,omitempty" json:"messages_10s"`    // MCP client messages in the last 10 s
+	Messages       uint64   `cbor:"27,keyasint,omitempty" json:"messages_10s"`    // MCP client messages that the node received in the last 10 s
 
 	Protection *Protection `cbor:"28,keyasint,omitempty" json:"protection,omitempty"` // nil if the node has a single key file and no other encryption settings
 
@@ -46,7 +46,8 @@ type Status struct {
 
 	DiskWarning string `cbor:"32,keyasint,omitempty" json:"disk_warning,omitempty"` // set while the disk is filling up, before the alarm
 
-	Attention []Problem `cbor:"40,keyasint,omitempty" json:"attention,omitempty"` // the entries of ClusterStatus.Attention that only this node knows
+	// The entries of the cluster's list of problems that only this node knows.
+	Attention []Problem `cbor:"40,keyasint,omitempty" json:"attention,omitempty"`
 }
 
 // A Check is the result of one readiness check.
@@ -68,9 +69,9 @@ type StatusRequest struct {
 type Digest struct {
 	Node    string `cbor:"1,keyasint" json:"node"`
 	Index   uint64 `cbor:"2,keyasint,omitempty" json:"index"`
-	Digest  string `cbor:"3,keyasint" json:"digest"`                         // 32 hexadecimal digits
-	Checked uint64 `cbor:"4,keyasint,omitempty" json:"checked_index"`        // index of the latest cluster-wide digest check
-	Since   uint64 `cbor:"5,keyasint,omitempty" json:"commands_since_check"` // commands applied since that check
+	Digest  string `cbor:"3,keyasint" json:"digest" schema:"pattern=^[0-9a-f]{32}$"` // 32 hexadecimal digits
+	Checked uint64 `cbor:"4,keyasint,omitempty" json:"checked_index"`                // index of the latest cluster-wide digest check
+	Since   uint64 `cbor:"5,keyasint,omitempty" json:"commands_since_check"`         // commands applied since that check
 
 	// Checks holds the last 32 checks at most, oldest first.
 	Checks []DigestCheck `cbor:"6,keyasint,omitempty" json:"checks,omitempty"`
@@ -79,8 +80,8 @@ type Digest struct {
 // A DigestCheck is the digest of a node's state just before a log index. Every node computes it at
 // the same index.
 type DigestCheck struct {
-	Index  uint64 `cbor:"1,keyasint" json:"index"`
-	Digest string `cbor:"2,keyasint" json:"digest"`
+	Index  uint64 `cbor:"1,keyasint" json:"index"` // every node computes the digest of its state before this index
+	Digest string `cbor:"2,keyasint" json:"digest" schema:"pattern=^[0-9a-f]{32}$"`
 }
 
 // DigestRequest reads the digest of one node. The default consistency is [Any]. Set MinIndex to
@@ -93,8 +94,8 @@ type DigestRequest struct {
 // A Worker is a worker or supervisor in a node's supervision tree.
 type Worker struct {
 	Name        string   `cbor:"1,keyasint" json:"name"`
-	Strategy    string   `cbor:"2,keyasint,omitempty" json:"strategy,omitempty"` // supervisors only: one_for_one or one_for_all
-	State       string   `cbor:"3,keyasint,omitempty" json:"state,omitempty"`    // workers only: running, restarting or stopped
+	Strategy    string   `cbor:"2,keyasint,omitempty" json:"strategy,omitempty" enum:"one_for_one,one_for_all"`           // supervisors only: one_for_one or one_for_all
+	State       string   `cbor:"3,keyasint,omitempty" json:"state,omitempty" enum:"waiting,running,stopped,failed,stuck"` // workers only: running, restarting or stopped
 	Restarts    uint64   `cbor:"4,keyasint,omitempty" json:"restarts"`
 	LastFailure string   `cbor:"5,keyasint,omitempty" json:"last_failure,omitempty"`
 	Since       Time     `cbor:"6,keyasint,omitempty" json:"since,omitzero"` // when it entered its current state
@@ -107,32 +108,13 @@ type WorkersRequest struct {
 	ReadOptions
 }
 
-func (*StatusRequest) op() Op  { return OpStatus }
-func (*DigestRequest) op() Op  { return OpDigest }
-func (*WorkersRequest) op() Op { return OpWorkers }
-
 func (*StatusRequest) About() Resource  { return cluster }
 func (*DigestRequest) About() Resource  { return cluster }
 func (*WorkersRequest) About() Resource { return cluster }
 
-// Status returns a node's view of itself and of the cluster.
-func (c *Client) Status(ctx context.Context, r *StatusRequest) (Status, Info, error) {
-	return call[Status](ctx, c, r)
-}
-
-// Digest returns the hash of a node's state.
-func (c *Client) Digest(ctx context.Context, r *DigestRequest) (Digest, Info, error) {
-	return call[Digest](ctx, c, r)
-}
-
-// Workers returns a node's supervision tree.
-func (c *Client) Workers(ctx context.Context, r *WorkersRequest) (Worker, Info, error) {
-	return call[Worker](ctx, c, r)
-}
-
 // Health is the response of /livez, /readyz and /startupz.
 type Health struct {
-	Status string  `json:"status"` // ok or failing
+	Status string  `json:"status" enum:"ok,failing"` // ok or failing
 	Checks []Check `json:"checks,omitempty"`
 }
 

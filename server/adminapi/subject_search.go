@@ -1,16 +1,17 @@
 package adminapi
 
-import "context"
-
 // SubjectsRequest searches the people and groups that a rule can name.
 type SubjectsRequest struct {
 	ReadOptions
-	Query string `cbor:"10,keyasint,omitempty" query:"q"` // words in a group's name, or as in UsersRequest
+
+	// Words that a group's name, or a person's name, username, email address or subject must contain, in any case.
+	// A provisioned user also matches by the start of the display name or userName.
+	Query string `cbor:"10,keyasint,omitempty" query:"q" schema:"maxLength=512"`
 }
 
 // Subjects holds the best matches for a [SubjectsRequest]: at most 10 groups, and then 10 people.
 type Subjects struct {
-	Items    []FoundSubject `json:"items"`
+	Items    []FoundSubject `json:"items"`             // at most 10 groups, and then 10 people
 	More     bool           `json:"more,omitzero"`     // other people or groups can match
 	Indexing bool           `json:"indexing,omitzero"` // groups can be missing until the request is repeated
 }
@@ -23,10 +24,4 @@ type FoundSubject struct {
 	Members int    `json:"members,omitzero"` // known users in a group; 0 if unknown
 }
 
-func (*SubjectsRequest) op() Op          { return OpSubjects }
 func (*SubjectsRequest) About() Resource { return cluster }
-
-// Subjects searches people and groups.
-func (c *Client) Subjects(ctx context.Context, r *SubjectsRequest) (Subjects, Info, error) {
-	return call[Subjects](ctx, c, r)
-}

@@ -1,10 +1,6 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // Default and maximum lifetime of an API token.
 const (
@@ -14,17 +10,23 @@ const (
 
 // A TokenSpec describes an API token to create.
 type TokenSpec struct {
-	Name     string     `cbor:"10,keyasint" json:"name"`                                   // 1 to 63 characters from a-z, 0-9 and -
-	User     *Principal `cbor:"11,keyasint,omitempty" json:"user,omitempty"`               // the holder's identity; nil means issuer mcpraft with Name as the subject
-	ClientID string     `cbor:"12,keyasint,omitempty" json:"client_id,omitempty"`          // at most 256 bytes
-	Admin    bool       `cbor:"13,keyasint,omitempty" json:"admin,omitempty"`              // also allows the admin API; otherwise the token is for MCP only
-	Scopes   []string   `cbor:"14,keyasint,omitempty" json:"scopes,omitempty"`             // at most 32
-	TTL      Duration   `cbor:"15,keyasint,omitempty" json:"ttl,omitzero"`                 // 1s to 366 days; 0 means 90 days
-	Roles    []HeldRole `cbor:"16,keyasint,omitempty" json:"roles,omitempty" since:"2"`    // the token's only permissions, as an alternative to Admin; at most 16
-	Sessions string     `cbor:"17,keyasint,omitempty" json:"sessions,omitempty" since:"2"` // backend of its sessions; empty means the backend in SessionSettings
+	Name     string     `cbor:"10,keyasint" json:"name"`                                                 // 1 to 63 characters from a-z, 0-9 and -
+	User     *Principal `cbor:"11,keyasint,omitempty" json:"user,omitempty"`                             // the holder's identity; nil means issuer mcpraft with Name as the subject
+	ClientID string     `cbor:"12,keyasint,omitempty" json:"client_id,omitempty" schema:"maxLength=256"` // at most 256 bytes
 
-	// LiteralUser makes User an ID even if its subject names a user of an identity provider. Otherwise, an
-	// address or a known subject under the issuer mcpraft means that user.
+	// Whether the token can also use this API. Otherwise it is valid only for MCP.
+	Admin bool `cbor:"13,keyasint,omitempty" json:"admin,omitempty"`
+
+	Scopes []string   `cbor:"14,keyasint,omitempty" json:"scopes,omitempty" schema:"maxItems=32 maxLength=63"` // at most 32
+	TTL    Duration   `cbor:"15,keyasint,omitempty" json:"ttl,omitzero"`                                       // 1s to 8784h (366 days). Defaults to 2160h (90 days).
+	Roles  []HeldRole `cbor:"16,keyasint,omitempty" json:"roles,omitempty" since:"2" schema:"maxItems=16"`     // the token's only permissions, as an alternative to Admin; at most 16
+
+	// Backend for the sessions that the token opens. Defaults to the backend in the session settings.
+	Sessions string `cbor:"17,keyasint,omitempty" json:"sessions,omitempty" since:"2" enum:"memory,node,replicated"`
+
+	// Whether `user` is an ID even if its subject names a user of an identity provider. Otherwise, a known subject
+	// under the issuer `mcpraft` means that user, and an address means the user who owns it. In a cluster with an
+	// identity provider, any other name under `mcpraft` requires this field.
 	LiteralUser bool `cbor:"18,keyasint,omitempty" json:"literal_user,omitempty" since:"5"`
 }
 
@@ -35,23 +37,23 @@ type Token struct {
 	ClientID string    `cbor:"3,keyasint,omitempty" json:"client_id,omitempty"`
 	Admin    bool      `cbor:"4,keyasint,omitempty" json:"admin,omitempty"`
 	Scopes   []string  `cbor:"5,keyasint,omitempty" json:"scopes,omitempty"`
-	Created  Time      `cbor:"6,keyasint,omitempty" json:"created,omitzero"`
+	Created  Time      `cbor:"6,keyasint,omitempty" json:"created,omitzero" schema:"required"`
 	Expires  Time      `cbor:"7,keyasint,omitempty" json:"expires,omitzero"`
 	Revision uint64    `cbor:"8,keyasint,omitempty" json:"revision"`
 
 	Roles []HeldRole `cbor:"9,keyasint,omitempty" json:"roles,omitempty"` // the token's only permissions; if empty, Admin selects full access or MCP only
 
-	Sessions string `cbor:"10,keyasint,omitempty" json:"sessions,omitempty"` // backend of its sessions; empty means the backend in SessionSettings
+	// Backend for the sessions that the token opens. Defaults to the backend in the session settings.
+	Sessions string `cbor:"10,keyasint,omitempty" json:"sessions,omitempty" enum:"memory,node,replicated"`
 
-	// Creators lists the user who created the token, followed by the creators of the token that
-	// this user presented. Blocking any of them disables the token. It is empty for tokens created
-	// by earlier releases.
-	Creators []Principal `cbor:"11,keyasint,omitempty" json:"creators,omitempty"`
+	// The user who created the token, followed by the creators of the token that this user presented. Blocking any
+	// of them disables the token. Absent for tokens created below cluster version 3.
+	Creators []Principal `cbor:"11,keyasint,omitempty" json:"creators,omitempty" schema:"maxItems=16"`
 
 	// Disabled is "revoked" if all tokens of its user were revoked, or "blocked" while a block stops it. It is
 	// "deactivated" or "unprovisioned" while the SCIM state of its user or of a creator stops it, and "rejected"
 	// while the identity provider does not admit its user.
-	Disabled string `cbor:"12,keyasint,omitempty" json:"disabled,omitempty"`
+	Disabled string `cbor:"12,keyasint,omitempty" json:"disabled,omitempty" enum:"revoked,blocked,deactivated,unprovisioned,rejected"`
 
 	// Limited is set if the token allows only what its user, who is a user of an identity provider, is also allowed.
 	Limited bool `cbor:"13,keyasint,omitempty" json:"limited,omitempty"`
@@ -71,8 +73,8 @@ func creatorsOf(t *record.Token) (list []Principal) {
 // secret.
 type CreatedToken struct {
 	Name     string `cbor:"1,keyasint" json:"name"`
-	Token    string `cbor:"2,keyasint" json:"token"` // mcpraft_NAME_SECRET
-	Expires  Time   `cbor:"3,keyasint,omitempty" json:"expires,omitzero"`
+	Token    string `cbor:"2,keyasint" json:"token"` // The token, as mcpraft_NAME_SECRET. It is returned only once.
+	Expires  Time   `cbor:"3,keyasint,omitempty" json:"expires,omitzero" schema:"required"`
 	Revision uint64 `cbor:"4,keyasint,omitempty" json:"revision"`
 
 	Warning string `cbor:"5,keyasint,omitempty" json:"warning,omitempty"` // set if the token may not act as the intended user
@@ -89,21 +91,21 @@ type CreateTokenRequest struct {
 // TokensRequest lists API tokens, sorted by name.
 type TokensRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty" query:"after"`
-	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+	After string `cbor:"10,keyasint,omitempty" query:"after"`                                             // start after this name
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=1000 default=100"` // 1 to 1000; 0 means 100
 }
 
 // TokenRequest reads one API token.
 type TokenRequest struct {
 	ReadOptions
-	Name string `cbor:"10,keyasint" path:"name"`
+	Name string `cbor:"10,keyasint" path:"name" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 }
 
 // RevokeTokenRequest revokes one API token. IfMatch is optional. Each node rejects the token as
 // soon as it has applied the change.
 type RevokeTokenRequest struct {
 	WriteOptions
-	Name string `cbor:"10,keyasint" path:"name"`
+	Name string `cbor:"10,keyasint" path:"name" schema:"pattern=^[a-z0-9][a-z0-9-]{0,62}$"`
 }
 
 // RotateKeysRequest starts a rotation of the cluster's key ring. New IDs and sealed records use the
@@ -111,43 +113,13 @@ type RevokeTokenRequest struct {
 type RotateKeysRequest struct {
 	WriteOptions
 
-	// Revoke makes the new key current immediately, and expires all earlier keys.
+	// Make the new key current immediately, and expire all earlier keys. This ends every MCP session, browser
+	// session and access token.
 	Revoke bool `cbor:"10,keyasint,omitempty" query:"revoke"`
 }
-
-func (*CreateTokenRequest) op() Op { return OpCreateToken }
-func (*TokensRequest) op() Op      { return OpTokens }
-func (*TokenRequest) op() Op       { return OpToken }
-func (*RevokeTokenRequest) op() Op { return OpRevokeToken }
-func (*RotateKeysRequest) op() Op  { return OpRotateKeys }
 
 func (r *CreateTokenRequest) About() Resource { return one(record.PatternToken, r.Name) }
 func (*TokensRequest) About() Resource        { return some(record.PatternToken) }
 func (r *TokenRequest) About() Resource       { return one(record.PatternToken, r.Name) }
 func (r *RevokeTokenRequest) About() Resource { return one(record.PatternToken, r.Name) }
 func (*RotateKeysRequest) About() Resource    { return cluster }
-
-// CreateToken creates an API token.
-func (c *Client) CreateToken(ctx context.Context, r *CreateTokenRequest) (CreatedToken, Info, error) {
-	return call[CreatedToken](ctx, c, r)
-}
-
-// Tokens lists API tokens.
-func (c *Client) Tokens(ctx context.Context, r *TokensRequest) (Page[Token], Info, error) {
-	return call[Page[Token]](ctx, c, r)
-}
-
-// Token returns one API token.
-func (c *Client) Token(ctx context.Context, r *TokenRequest) (Token, Info, error) {
-	return call[Token](ctx, c, r)
-}
-
-// RevokeToken revokes one API token.
-func (c *Client) RevokeToken(ctx context.Context, r *RevokeTokenRequest) (Receipt, Info, error) {
-	return call[Receipt](ctx, c, r)
-}
-
-// RotateKeys starts a rotation of the cluster's key ring.
-func (c *Client) RotateKeys(ctx context.Context, r *RotateKeysRequest) (Receipt, Info, error) {
-	return call[Receipt](ctx, c, r)
-}

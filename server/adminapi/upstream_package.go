@@ -34,7 +34,7 @@ type Installation struct {
 type NodeInstallation struct {
 	Node      string `cbor:"1,keyasint" json:"node"`
 	Installed bool   `cbor:"2,keyasint,omitempty" json:"installed"`
-	Problem   string `cbor:"3,keyasint,omitempty" json:"problem,omitempty"`
+	Problem   string `cbor:"3,keyasint,omitempty" json:"problem,omitempty"` // why the node does not offer the package
 }
 
 // packageRecord returns the package of s in the form in which it is read from storage, or nil if s has none

@@ -8,7 +8,7 @@ type Replica struct {
 	ID       string `cbor:"1,keyasint" json:"id"`                           // the same on every node
 	Draining bool   `cbor:"2,keyasint,omitempty" json:"draining,omitempty"` // its weight is 0, or its address has left DNS
 	Differs  bool   `cbor:"3,keyasint,omitempty" json:"differs,omitempty"`  // its definitions differ from those of the catalog
-	Held     bool   `cbor:"4,keyasint,omitempty" json:"held,omitempty"`     // the pin denies it new sessions and calls
+	Held     bool   `cbor:"4,keyasint,omitempty" json:"held,omitempty"`     // the upstream's pin denies it new sessions and calls
 	Sessions int    `cbor:"5,keyasint,omitempty" json:"sessions"`           // upstream sessions that the node has used recently
 	InFlight int64  `cbor:"6,keyasint,omitempty" json:"in_flight"`
 	Calls    uint64 `cbor:"7,keyasint,omitempty" json:"calls"`

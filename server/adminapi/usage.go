@@ -1,10 +1,6 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // MaxUsageRows limits the rows of a [UsageReport], and the items of an [UnusedReport].
 const MaxUsageRows = 50_000
@@ -13,14 +9,17 @@ const MaxUsageRows = 50_000
 // months if the report depends on tools or users.
 type UsageRequest struct {
 	ReadOptions
-	Month  string `query:"month"`  // as 2026-11; the default is the current month
-	Since  string `query:"since"`  // in place of Month: the first day, as 2026-11-05, or a duration before now, as 30d
-	Until  string `query:"until"`  // with Since: the last day; the default is today
-	By     string `query:"by"`     // comma-separated: server (the default), tool, user, group, client, day or month
-	Server string `query:"server"` // only this upstream
-	User   string `query:"user"`   // only this user
-	Group  string `query:"group"`  // only the users who had this group during the month
-	Limit  uint64 `query:"limit"`  // only the first rows; without it, more than MaxUsageRows rows are an error
+
+	// A month in UTC, such as `2026-11`. The default is the current month.
+	Month string `query:"month"`
+
+	Since  string `query:"since"`                        // in place of Month: the first day, as 2026-11-05, or a duration before now, as 30d
+	Until  string `query:"until"`                        // with Since: the last day; the default is today
+	By     string `query:"by"`                           // comma-separated: server (the default), tool, user, group, client, day or month
+	Server string `query:"server"`                       // only this upstream
+	User   string `query:"user"`                         // only this user
+	Group  string `query:"group"`                        // only the users who had this group during the month
+	Limit  uint64 `query:"limit" schema:"maximum=50000"` // only the first rows; without it, more than MaxUsageRows rows are an error
 }
 
 // A UsageReport is the response to [UsageRequest].
@@ -34,7 +33,7 @@ type UsageReport struct {
 
 // A UsageRow has the fields that [UsageRequest.By] names. A value in parentheses is a placeholder.
 type UsageRow struct {
-	Day        string `json:"day,omitempty"`
+	Day        string `json:"day,omitempty" schema:"format=date"`
 	Month      string `json:"month,omitempty"`
 	Server     string `json:"server,omitempty"` // also set with Tool
 	Tool       string `json:"tool,omitempty"`   // as the server names it
@@ -53,7 +52,7 @@ type UsageCounts struct {
 	Other    uint64  `json:"other"`           // invalid, canceled, or without a connected account
 	Users    uint64  `json:"users,omitempty"` // only for whole months, and with the permission users.read
 	Mean     float64 `json:"mean_ms"`         // of the calls that are in neither Denied nor Other
-	LastUsed string  `json:"last_used,omitempty"`
+	LastUsed string  `json:"last_used,omitempty" schema:"format=date"`
 }
 
 // UsageCoverage states which calls a report includes.
@@ -61,7 +60,7 @@ type UsageCoverage struct {
 	From          Time       `json:"from"`
 	To            Time       `json:"to"` // exclusive
 	RecordedSince Time       `json:"recorded_since"`
-	Mode          string     `json:"mode"` // users, totals or off
+	Mode          string     `json:"mode" enum:"users,totals,off"` // users, totals or off
 	Gaps          []UsageGap `json:"gaps,omitempty"`
 	Missing       []string   `json:"missing,omitempty"` // nodes that could not commit their latest counts
 	Summary       string     `json:"summary"`           // the same in sentences
@@ -71,14 +70,14 @@ type UsageCoverage struct {
 type UsageGap struct {
 	From   Time   `json:"from"`
 	To     Time   `json:"to"`
-	Reason string `json:"reason"` // stopped, dropped, removed, restore or off
+	Reason string `json:"reason" enum:"stopped,dropped,removed,restore,off"` // stopped, dropped, removed, restore or off
 	Node   string `json:"node,omitempty"`
 }
 
 // UnusedRequest finds the objects that had no use in a window that ends now.
 type UnusedRequest struct {
 	ReadOptions
-	Window Duration `query:"window"`
+	Window Duration `query:"window" schema:"required"` // a duration of at most 393 days, such as `1440h`
 }
 
 // An UnusedReport is the response to [UnusedRequest].
@@ -92,7 +91,7 @@ type UnusedReport struct {
 
 // An UnusedKind counts the objects of one kind.
 type UnusedKind struct {
-	Kind    string `json:"kind"` // server, tool, grant or token
+	Kind    string `json:"kind" enum:"server,tool,grant,token"` // server, tool, grant or token
 	Total   int    `json:"total"`
 	Used    int    `json:"used"`
 	Unused  int    `json:"unused"`
@@ -112,9 +111,9 @@ type UnusedItem struct {
 	Kind     string `json:"kind"`
 	Name     string `json:"name"`              // for a grant, its role
 	Subject  string `json:"subject,omitempty"` // of a grant
-	Status   string `json:"status"`
+	Status   string `json:"status" enum:"unused,unknown,new,not_evaluated"`
 	Note     string `json:"note,omitempty"`
-	LastUsed string `json:"last_used,omitempty"` // not known for grants
+	LastUsed string `json:"last_used,omitempty" schema:"format=date"` // not known for grants
 }
 
 // An Impact lists the recorded uses that are allowed now, but not after a plan.
@@ -136,21 +135,8 @@ type ImpactItem struct {
 	Users    int      `json:"users"`    // 0 if the calls were recorded without users
 	Subjects []string `json:"subjects"` // at most 100 of the users
 	Calls    uint64   `json:"calls"`    // since the start of the window's first month
-	LastUsed string   `json:"last_used"`
+	LastUsed string   `json:"last_used" schema:"format=date"`
 }
-
-func (*UsageRequest) op() Op  { return OpUsageReport }
-func (*UnusedRequest) op() Op { return OpUnused }
 
 func (*UsageRequest) About() Resource  { return some(record.PatternUpstream) }
 func (*UnusedRequest) About() Resource { return some(record.PatternUpstream) }
-
-// UsageReport returns totals of calls.
-func (c *Client) UsageReport(ctx context.Context, r *UsageRequest) (UsageReport, Info, error) {
-	return call[UsageReport](ctx, c, r)
-}
-
-// Unused returns the servers, tools, grants and API tokens without a recent use.
-func (c *Client) Unused(ctx context.Context, r *UnusedRequest) (UnusedReport, Info, error) {
-	return call[UnusedReport](ctx, c, r)
-}

@@ -1,10 +1,6 @@
 package adminapi
 
-import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-)
+import "github.com/mcpraft/mcpraft/fsm/record"
 
 // Names maps the users and clients in a response to the text that people see. Its keys have the forms
 // user:ISSUER#SUBJECT, client:ID and, for a group that rules name by its externalId, group:ISSUER#ID. It has
@@ -42,14 +38,15 @@ type User struct {
 	Email         string    `json:"email,omitempty"`
 	EmailVerified bool      `json:"email_verified,omitzero"`
 	OwnsEmail     bool      `json:"owns_email,omitzero"` // grants to the address apply to the user
-	Groups        []string  `json:"groups,omitempty"`    // of the newest token, or from the directory
-	State         string    `json:"state"`
+	Groups        []string  `json:"groups,omitempty"`    // the groups in the user's newest token, or in the SCIM directory
+	State         string    `json:"state" enum:"active,blocked,offboarded,rejected,unknown,deactivated,unprovisioned"`
 	FirstSeen     Time      `json:"first_seen,omitzero"`
 	LastSeen      Time      `json:"last_seen,omitzero"` // up to an hour behind
 	SignedOut     Time      `json:"signed_out,omitzero"`
 	Revoked       Time      `json:"revoked,omitzero"`
 
-	RestrictingGroups []string `json:"restricting_groups,omitempty"` // all groups whose restrictions apply, if Groups lacks any
+	// All groups whose restrictions apply to the user, if `groups` lacks any. Lists omit it.
+	RestrictingGroups []string `json:"restricting_groups,omitempty"`
 
 	Provisioning *Provisioning `json:"provisioning,omitempty"` // nil unless the issuer uses SCIM, or has deactivated the user
 }
@@ -82,15 +79,18 @@ type UserProfile struct {
 // UsersRequest lists users, sorted by name.
 type UsersRequest struct {
 	ReadOptions
-	Query string `cbor:"10,keyasint,omitempty" query:"q"` // words in the name, username, address or subject
-	After string `cbor:"11,keyasint,omitempty" query:"after"`
-	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+
+	// Words that the name, username, email address or subject must contain, in any case.
+	Query string `cbor:"10,keyasint,omitempty" query:"q" schema:"maxLength=512"`
+
+	After string `cbor:"11,keyasint,omitempty" query:"after"`                                             // pass `next` from the previous page
+	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=1000 default=100"` // 1 to 1000; 0 means 100
 }
 
 // UserRequest reads a UserProfile.
 type UserRequest struct {
 	ReadOptions
-	User string `cbor:"10,keyasint" query:"user"` // ISSUER#SUBJECT, an address or a name
+	User string `cbor:"10,keyasint" query:"user" schema:"required"` // an ID (`ISSUER#SUBJECT`), an email address or a name
 }
 
 // An OffboardSpec names the user to offboard.
@@ -98,7 +98,9 @@ type OffboardSpec struct {
 	User   string `cbor:"10,keyasint" json:"user"` // ISSUER#SUBJECT, or a verified address
 	Reason string `cbor:"11,keyasint,omitempty" json:"reason,omitempty"`
 	DryRun bool   `cbor:"12,keyasint,omitempty" json:"dry_run,omitempty"`
-	Force  bool   `cbor:"13,keyasint,omitempty" json:"force,omitempty"` // even an unknown user, yourself or the last administrator
+
+	// Offboard even an unknown ID, the caller or the last administrator.
+	Force bool `cbor:"13,keyasint,omitempty" json:"force,omitempty"`
 }
 
 // OffboardRequest blocks a user, ends all of the user's credentials, and removes what the user holds.
@@ -118,11 +120,13 @@ type Offboarded struct {
 	Approvals   uint64    `json:"approvals"`
 	Grants      []string  `json:"grants"`      // as ROLE to SUBJECT
 	Tokens      []string  `json:"tokens"`      // that act as the user
-	Connections []string  `json:"connections"` // by credential
+	Connections []string  `json:"connections"` // the credentials at which the user has an account
 
-	Stopped    []string `json:"stopped_tokens"` // that the user created for others; they remain, and the block stops them
-	Managed    []string `json:"managed"`        // objects that remain, because files declare them
-	Unfinished []string `json:"unfinished"`     // why parts of the cleanup failed; the user has no access either way
+	// The API tokens that the user created for others. They remain, and the block stops them.
+	Stopped []string `json:"stopped_tokens"`
+
+	Managed    []string `json:"managed"`    // objects that remain, because files declare them
+	Unfinished []string `json:"unfinished"` // why parts of the cleanup failed; the user has no access either way
 
 	// Warnings names what can still act as the user, and what other users lose, each with a next step.
 	Warnings []string `json:"warnings,omitempty"`
@@ -155,42 +159,13 @@ type ReleasedAddress struct {
 // DisconnectUserRequest removes all of a user's connections, also those that no upstream uses.
 type DisconnectUserRequest struct {
 	WriteOptions
-	User string `cbor:"10,keyasint" query:"user"`
-}
 
-func (*UsersRequest) op() Op          { return OpUsers }
-func (*UserRequest) op() Op           { return OpUser }
-func (*OffboardRequest) op() Op       { return OpOffboard }
-func (*ReleaseAddressRequest) op() Op { return OpReleaseAddress }
-func (*DisconnectUserRequest) op() Op { return OpDisconnectUser }
+	// The user, as `ISSUER#NAME`, `token/NAME` or a verified email address.
+	User string `cbor:"10,keyasint" query:"user" schema:"required"`
+}
 
 func (*UsersRequest) About() Resource          { return cluster }
 func (*UserRequest) About() Resource           { return cluster }
 func (*OffboardRequest) About() Resource       { return cluster }
 func (*ReleaseAddressRequest) About() Resource { return cluster }
 func (*DisconnectUserRequest) About() Resource { return some(record.PatternUpstream) }
-
-// Users lists or searches users.
-func (c *Client) Users(ctx context.Context, r *UsersRequest) (Page[User], Info, error) {
-	return call[Page[User]](ctx, c, r)
-}
-
-// User returns what one user holds.
-func (c *Client) User(ctx context.Context, r *UserRequest) (UserProfile, Info, error) {
-	return call[UserProfile](ctx, c, r)
-}
-
-// Offboard ends a user's access. Check Offboarded.Unfinished in the result.
-func (c *Client) Offboard(ctx context.Context, r *OffboardRequest) (Offboarded, Info, error) {
-	return call[Offboarded](ctx, c, r)
-}
-
-// ReleaseAddress takes an email address from its owner.
-func (c *Client) ReleaseAddress(ctx context.Context, r *ReleaseAddressRequest) (ReleasedAddress, Info, error) {
-	return call[ReleasedAddress](ctx, c, r)
-}
-
-// DisconnectUser removes all connections of a user.
-func (c *Client) DisconnectUser(ctx context.Context, r *DisconnectUserRequest) (RemovedConnections, Info, error) {
-	return call[RemovedConnections](ctx, c, r)
-}

@@ -2,7 +2,10 @@ package adminapi
 
 // A Verdict states whether a caller can see and call a tool, and why not.
 type Verdict struct {
-	State    string `cbor:"1,keyasint" json:"state"`                    // later releases can add states
+	// available, conditional, denied, virtual only, blocked, needs login, disabled, hidden, held, rejected or
+	// withheld. Later releases can add states.
+	State string `cbor:"1,keyasint" json:"state"`
+
 	Listed   bool   `cbor:"2,keyasint,omitempty" json:"listed"`         // the caller's tools/list has the tool
 	Callable bool   `cbor:"3,keyasint,omitempty" json:"callable"`       // the gateway sends some calls to the server
 	Why      string `cbor:"4,keyasint,omitempty" json:"why,omitempty"`  // empty if nothing stands in the way
@@ -26,8 +29,8 @@ const (
 
 // An UpstreamStatus is the one state that every interface displays for an upstream.
 type UpstreamStatus struct {
-	State  string `cbor:"1,keyasint" json:"state"` // as in Upstream, or else UpstreamHasErrors or UpstreamNeedsReview
-	Level  string `cbor:"2,keyasint" json:"level"` // StatusHealthy, or as in Problem; unknown also if it is idle or disabled
+	State  string `cbor:"1,keyasint" json:"state"`                                    // as in Upstream, or else UpstreamHasErrors or UpstreamNeedsReview
+	Level  string `cbor:"2,keyasint" json:"level" enum:"ok,fail,unknown,warn,notice"` // StatusHealthy, or as in Problem; unknown also if it is idle or disabled
 	Reason string `cbor:"3,keyasint,omitempty" json:"reason,omitempty"`
 	Since  Time   `cbor:"4,keyasint,omitempty" json:"since,omitzero"`
 }
@@ -45,6 +48,6 @@ const (
 type Dependents struct {
 	Virtuals []string `cbor:"1,keyasint,omitempty" json:"virtuals,omitempty"` // that select its items
 	Warnings []string `cbor:"2,keyasint,omitempty" json:"warnings,omitempty"` // about a server that is disabled or removed
-	Removal  []string `cbor:"3,keyasint,omitempty" json:"removal,omitempty"`  // further warnings about its removal
+	Removal  []string `cbor:"3,keyasint,omitempty" json:"removal,omitempty"`  // further warnings that apply if it is removed
 	Accounts bool     `cbor:"4,keyasint,omitempty" json:"accounts,omitempty"` // it has accounts that no other upstream uses
 }

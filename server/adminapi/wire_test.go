@@ -4,16 +4,13 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"os"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -115,114 +112,15 @@ func TestGoldenBytes(t *testing.T) {
 	}
 }
 
-func TestEveryOperationIsDescribed(t *testing.T) {
-	page, err := os.ReadFile("../../docs/format/stream.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, o := range operations {
-		want := fmt.Sprintf("| %d | %s |", o.Op, o.Name)
-		if o.Op > MaxOp {
-			want = "`" + o.Name + "`"
-		}
-		if !strings.Contains(string(page), want) {
-			t.Errorf("docs/format/stream.md does not describe %s", o.Name)
-		}
-	}
-}
-
-// records are what stands under "Records" in docs/format/stream.md.
-var records = map[string]any{
-	"principal": Principal{}, "entry": Entry{}, "session": Session{}, "binding": Binding{}, "settings": SessionSettings{},
-	"upstream": Upstream{}, "health check": HealthCheck{}, "health": UpstreamHealth{}, "replica": Replica{}, "catalogue": Catalogue{}, "quarantined": Quarantined{}, "incompatible tool": IncompatibleTool{},
-	"process": Process{}, "upstream log": UpstreamLog{}, "log line": LogLine{}, "missing log": MissingLog{},
-	"pools": Pools{}, "pool state": PoolState{}, "pool": Pool{}, "credential": Credential{}, "token": Token{},
-	"virtual server": Virtual{}, "virtual item": VirtualItem{}, "shown item": ShownItem{}, "left item": LeftItem{}, "tool": Tool{}, "hidden": Hidden{}, "definition": Definition{},
-	"access": Access{}, "access change": AccessChange{}, "access settings": AccessSettings{}, "settings change": AccessSettingsChange{}, "removal": AccessRemoval{}, "removed grant": RemovedGrant{},
-	"role spec": RoleSpec{}, "role": Role{}, "held role": HeldRole{}, "grant spec": GrantSpec{}, "grant part": GrantPart{}, "grant": Grant{}, "block spec": BlockSpec{}, "block": Block{},
-	"changed access": ChangedAccess{}, "changed rule": ChangedRule{}, "somebody": Somebody{}, "explanation": Explanation{}, "holder": Holder{}, "identity": Identity{},
-	"provisioning": Provisioning{}, "group source": GroupSource{},
-	"sandbox": Sandbox{}, "sandbox status": SandboxStatus{}, "process network": ProcessNetwork{}, "host use": HostUse{},
-	"review": Review{}, "reviewed": Reviewed{}, "reason": Reason{}, "refusal": Refusal{},
-	"origin": record.UpstreamOrigin{}, "upstream login": UpstreamLogin{}, "credential login": LoginSpec{}, "upstream openapi": OpenAPISource{},
-	"limit": Limit{}, "limit use": LimitUse{}, "last seen": LastSeen{}, "runner": record.Runner{}, "installation": Installation{}, "node installation": NodeInstallation{}, "problem": Problem{},
-	"tool override": record.ToolOverride{}, "withheld tool": WithheldTool{}, "cache rule": CacheRule{}, "node cache": NodeCache{}, "cache level": CacheLevel{}, "cache use": CacheUse{},
-	"files on node": FilesOnNode{}, "move": Move{}, "verdict": Verdict{}, "upstream status": UpstreamStatus{}, "dependents": Dependents{},
-	"firewall": Firewall{}, "firewall rule": FirewallRule{},
-	"node log": NodeLog{}, "node log line": NodeLogLine{}, "member": Member{}, "check": Check{}, "digest check": DigestCheck{}, "status": Status{}, "protection": Protection{}, "worker": Worker{},
-}
-
-func TestEveryFieldOfARecordIsDescribed(t *testing.T) {
-	text, err := os.ReadFile("../../docs/format/stream.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	page := strings.ReplaceAll(string(text), " (bytes of JSON)", "")
-	described := make(map[reflect.Type]bool)
-	for _, record := range records {
-		described[reflect.TypeOf(record)] = true
-	}
-	for name, record := range records {
-		var fields []string
-		for _, f := range wireFields(reflect.TypeOf(record)) {
-			fields = append(fields, fmt.Sprintf("%d %s", f.key, f.name))
-			if f.of.Kind() == reflect.Struct && !described[f.of] {
-				t.Errorf("%s of %s is a record that is not described", f.name, name)
-			}
-		}
-		if row := fmt.Sprintf("| %s | %s |\n", name, strings.Join(fields, ", ")); !strings.Contains(page, row) {
-			t.Errorf("docs/format/stream.md lacks %s", row)
-		}
-	}
-}
-
-// A wireField is a field as it crosses the stream.
-type wireField struct {
-	key  int
-	name string       // in JSON
-	of   reflect.Type // its own, or that of its elements
-}
-
-func wireFields(record reflect.Type) (list []wireField) {
-	for _, f := range reflect.VisibleFields(record) {
-		tag, _, _ := strings.Cut(f.Tag.Get("cbor"), ",")
-		key, err := strconv.Atoi(tag)
-		if err != nil {
-			continue // its fields are listed
-		}
-		of := f.Type
-		if of.Kind() == reflect.Slice || of.Kind() == reflect.Pointer {
-			of = of.Elem()
-		}
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		list = append(list, wireField{key, name, of})
-	}
-	slices.SortFunc(list, func(a, b wireField) int { return a.key - b.key })
-	return list
-}
-
-// requests has one empty request of each operation.
+// requests has one empty request of each operation of the stream.
 func requests() []request {
-	return []request{
-		new(RegisterRequest), new(UnregisterRequest), new(WhereIsRequest), new(EntriesRequest),
-		new(CreateSessionRequest), new(SessionsRequest), new(SessionRequest), new(KillSessionRequest),
-		new(SuspendSessionRequest), new(ResumeSessionRequest), new(SessionSettingsRequest), new(PutSessionSettingsRequest),
-		new(PutUpstreamRequest), new(UpstreamsRequest), new(UpstreamRequest), new(RemoveUpstreamRequest),
-		new(MembersRequest), new(AddMemberRequest), new(PromoteMemberRequest), new(DemoteMemberRequest),
-		new(RemoveMemberRequest), new(LeaderRequest), new(TransferLeaderRequest), new(InitClusterRequest),
-		new(StatusRequest), new(DigestRequest), new(WorkersRequest),
-		new(CreateTokenRequest), new(TokensRequest), new(TokenRequest), new(RevokeTokenRequest), new(RotateKeysRequest), new(PutTokenRolesRequest),
-		new(PutCredentialRequest), new(CredentialsRequest), new(CredentialRequest), new(RemoveCredentialRequest),
-		new(UpstreamLogRequest), new(PoolsRequest),
-		new(PutVirtualRequest), new(VirtualsRequest), new(VirtualRequest), new(RemoveVirtualRequest),
-		new(ToolsRequest), new(HideToolsRequest),
-		new(AccessRequest), new(ChangeAccessRequest), new(ExplainRequest), new(WhoRequest), new(WhoAmIRequest), new(ReviewRequest),
-		new(DefinitionsRequest), new(JudgeRequest),
-		new(PutLimitRequest), new(LimitsRequest), new(LimitRequest), new(RemoveLimitRequest), new(LimitUsageRequest),
-		new(AuditSettingsRequest), new(PutAuditSettingsRequest),
-		new(FirewallRequest), new(PutFirewallRequest), new(TestFirewallRequest), new(NumbersRequest), new(ClusterStatusRequest), new(LogsRequest), new(MeRequest),
-		new(CacheStatusRequest), new(ClearCacheRequest),
+	var list []request
+	for _, d := range definitions {
+		if d.Op <= MaxOp {
+			list = append(list, reflect.New(reflect.TypeOf(d.request).Elem()).Interface().(request))
+		}
 	}
+	return list
 }
 
 func TestRequestsAndOperationsAreOneToOne(t *testing.T) {

@@ -13,7 +13,8 @@ import (
 // in JSON. The last line has a result or an error. A response without such a line was truncated.
 const WorkType = "application/x-ndjson"
 
-// A WorkLine is one line of a [WorkType] response.
+// A WorkLine is one line of the response to a long-running operation. A line with Bytes is sent every
+// 2 s. The last line has Result or Error.
 type WorkLine struct {
 	Bytes  *int64          `json:"bytes,omitempty"`  // bytes of state processed so far
 	Result json.RawMessage `json:"result,omitempty"` // set in the last line on success

@@ -18,7 +18,7 @@ import (
 // A Launch is a package with its arguments and variables, as nodes install and start it. Every field
 // except Secrets is the field of [adminapi.UpstreamSpec] with the same name.
 type Launch struct {
-	Package    string            `json:"package"`
+	Package    string            `json:"package" schema:"optional"`
 	Extras     []string          `json:"extras,omitempty"`
 	With       []string          `json:"with,omitempty"`
 	Python     string            `json:"python,omitempty"`

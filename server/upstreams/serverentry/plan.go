@@ -77,7 +77,7 @@ type Plan struct {
 
 	// Launch is set for a package unless Options.AsCommand is, or else CannotLaunch has the reason.
 	Launch       *Launch `json:"launch,omitempty"`
-	CannotLaunch string  `json:"cannot_launch,omitempty"`
+	CannotLaunch string  `json:"cannot_launch,omitempty"` // why the nodes cannot install this program as a package
 
 	Fields   []Field  `json:"-"` // the URL comes first
 	Warnings []string `json:"warnings,omitempty"`

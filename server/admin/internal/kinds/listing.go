@@ -13,19 +13,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/listings"
 )
 
-// listingFields annotates the properties of a listing.
-var listingFields = map[string]fieldInfo{
-	"server":      {help: "The name of an upstream or a virtual server, or * for all of a user's tools."},
-	"title":       {help: "The name that users see; the default is the name of the listing."},
-	"description": {help: "What the server is for, in at most 100 characters; required with a server."},
-	"contact":     {help: "The team to ask, such as Finance <finance@example.org>; only the portal shows it."},
-	"request_url": {title: "Request URL", help: "The HTTPS page that Request access opens; the default is the contact."},
-	"visible_to":  {help: "Users or groups, such as group:corp#sales; empty means all authenticated users."},
-	"public":      {help: "Serve the entry to callers without a token, which includes editors."},
-	"status":      {help: "A deleted listing appears only to mirrors.", enum: "active deprecated deleted", def: record.ListingActive},
-	"document":    {help: "The content of a server.json file, instead of a server; it must not contain secrets."},
-}
-
 // checkListing rejects a listing that conflicts with the stored listings. It accepts all other specs.
 func (h *Handlers) checkListing(ctx context.Context, c *operation.Call, name string, spec record.Spec) error {
 	l, ok := spec.(*record.Listing)

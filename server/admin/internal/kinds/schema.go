@@ -76,25 +76,18 @@ func specSchema(k adminapi.DocumentKind) (*jsonschema.Schema, error) {
 	if declared != nil {
 		spec.Examples = []any{json.RawMessage(declared.Example)}
 	}
+	annotate(spec, reflect.TypeOf(k.New()), false)
 	eachProperty(spec, "", func(path string, p *jsonschema.Schema) {
-		f := fieldInfos[k.Name][path]
-		if f.title == "" && declared != nil {
+		if p.Title == "" && declared != nil {
 			name := strings.ReplaceAll(path[strings.LastIndex(path, ".")+1:], "_", " ")
-			f.title = strings.ToUpper(name[:1]) + name[1:]
-		}
-		p.Title, p.Description, p.ReadOnly, p.WriteOnly = f.title, cmp.Or(f.help, p.Description), f.readOnly, f.writeOnly
-		if f.def != nil {
-			p.Default, _ = json.Marshal(f.def) // strings and numbers always encode
-		}
-		scalar := cmp.Or(p.Items, p)
-		for value := range strings.FieldsSeq(f.enum) {
-			scalar.Enum = append(scalar.Enum, value)
+			p.Title = strings.ToUpper(name[:1]) + name[1:]
 		}
 	})
 	return spec, nil
 }
 
-// eachProperty calls visit for the properties of s at every depth, with their paths as in fieldInfos.
+// eachProperty calls visit for the properties of s at every depth, with their paths. A path joins
+// the names of nested properties with dots, also through lists.
 func eachProperty(s *jsonschema.Schema, prefix string, visit func(path string, p *jsonschema.Schema)) {
 	for name, p := range cmp.Or(s.Items, s).Properties {
 		visit(prefix+name, p)

@@ -1,8 +1,6 @@
 package kinds
 
 import (
-	"maps"
-	"slices"
 	"testing"
 
 	"github.com/google/jsonschema-go/jsonschema"
@@ -18,23 +16,14 @@ func TestEveryPropertyOfEveryKindHasATitle(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		unused := maps.Clone(fieldInfos[k.Name])
 		eachProperty(spec, "", func(path string, p *jsonschema.Schema) {
-			if delete(unused, path); p.Title == "" {
-				t.Errorf("%s: %s has no title", k.Name, path)
+			if p.Title == "" {
+				t.Errorf("%s: %s has no title; add a title tag to its field", k.Name, path)
 			}
 			resolved, err := p.CloneSchemas().Resolve(&jsonschema.ResolveOptions{ValidateDefaults: true})
 			if resolved == nil {
 				t.Errorf("%s: %s: %v", k.Name, path, err)
 			}
 		})
-		for path := range unused {
-			t.Errorf("%s: the table names %s, which does not exist", k.Name, path)
-		}
-	}
-	for name := range fieldInfos {
-		if !slices.Contains(adminapi.DocumentKindNames(), name) {
-			t.Errorf("the table names the kind %s, which does not exist", name)
-		}
 	}
 }

@@ -102,12 +102,16 @@ func (h *Handlers) sourceEntry(ctx context.Context, c *operation.Call, r *admina
 // reach the API.
 type planEntryRequest struct {
 	adminapi.EntryReference
-	Variant     int               `json:"variant,omitempty"`
+	Variant     int               `json:"variant,omitempty"` // defaults to the preferred variant
 	Inputs      map[string]string `json:"inputs,omitempty"`
-	OmitHeaders bool              `json:"omit_headers,omitempty"`
-	Login       bool              `json:"login,omitempty"`
+	OmitHeaders bool              `json:"omit_headers,omitempty"` // the upstream will send none of the entry's headers
 
-	Line      string   `json:"line,omitempty"`      // an npx or uvx line, instead of an entry
+	// The upstream will have a login, which replaces the entry's keys. Its other headers stay.
+	Login bool `json:"login,omitempty"`
+
+	// An npx or uvx line to convert, instead of an entry. It can start with variables.
+	Line string `json:"line,omitempty"`
+
 	Variables []string `json:"variables,omitempty"` // for the line, as NAME=VALUE
 }
 
