@@ -3,7 +3,6 @@ package fsm
 import (
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -14,41 +13,34 @@ import (
 // suspendable lists the types whose merge calls Conflicts, and makes the record unavailable.
 var suspendable = []string{"Upstream", "Package", "PackageSource", "ToolOverride", "Operation", "Argument", "Field", "Credential", "Login", "Listing", "Source", "Token", "Role", "Grant"}
 
-const howToDeclare = `Add the name to one list of mergeRules[%q] in fsm/merge_fields.go:
+const howToDeclare = `Give it a merge tag with one of these values:
 	rewound    if no value allows more than another value
 	merged     if you have taught the kind's mergeFunc to preserve the stricter value, with a case in merge_test.go
 	exclusive  if neither value is known to allow less; the record then stays unavailable after a restore
 	reported   if no call depends on it, and the kind's mergeFunc lists the change as Unresolved`
 
 func TestEveryFieldDeclaresItsMerge(t *testing.T) {
-	seen := make(map[string]reflect.Type)
+	seen := make(map[reflect.Type]bool)
 	var check func(reflect.Type)
 	check = func(typ reflect.Type) {
 		for slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map}, typ.Kind()) {
 			typ = typ.Elem()
 		}
-		if typ.Kind() != reflect.Struct || seen[typ.Name()] == typ {
+		if typ.Kind() != reflect.Struct || seen[typ] {
 			return
 		}
-		if other := seen[typ.Name()]; other != nil {
-			t.Fatalf("%v and %v would share their mergeRules; rename one of them", typ, other)
-		}
-		seen[typ.Name()] = typ
-		rules := mergeRules[typ.Name()]
-		names := strings.Fields(strings.Join([]string{rules.rewound, rules.merged, rules.exclusive, rules.reported}, " "))
+		seen[typ] = true
 		for field := range typ.Fields() {
-			if at := slices.Index(names, field.Name); at >= 0 {
-				names = slices.Delete(names, at, at+1)
-			} else {
-				t.Errorf("%v.%s does not declare what a restore does with it. "+howToDeclare, typ, field.Name, typ.Name())
+			switch field.Tag.Get("merge") {
+			case mergeRewound, mergeMerged, mergeReported:
+			case mergeExclusive:
+				if !slices.Contains(suspendable, typ.Name()) {
+					t.Errorf("%v.%s is exclusive: make the mergeFunc act on Conflicts, and add the type to suspendable", typ, field.Name)
+				}
+			default:
+				t.Errorf("%v.%s does not declare what a restore does with it. %s", typ, field.Name, howToDeclare)
 			}
 			check(field.Type)
-		}
-		if len(names) > 0 {
-			t.Errorf("mergeRules[%q] lists %v twice, or %v has no such fields", typ.Name(), names, typ)
-		}
-		if rules.exclusive != "" && !slices.Contains(suspendable, typ.Name()) {
-			t.Errorf("%v has exclusive fields: make its mergeFunc act on Conflicts, and add the type to suspendable", typ)
 		}
 	}
 	check(reflect.TypeFor[rest.Operation]()) // stored as JSON
@@ -63,18 +55,17 @@ func TestEveryFieldDeclaresItsMerge(t *testing.T) {
 			check(merge.Type.In(1))
 		}
 	}
-	for name := range mergeRules {
-		if seen[name] == nil {
-			t.Errorf("no record that a restore compares has the type %s; remove it from mergeRules", name)
-		}
-	}
 }
 
 func TestAnUndeclaredFieldIsAConflict(t *testing.T) {
-	type Pool struct{ Size, Tenant int }
+	type Pool struct {
+		Size   int `merge:"rewound"`
+		Tenant int
+	}
 	type Upstream struct {
-		Pool                    Pool
-		RequestTimeout, NewRule int
+		Pool           Pool `merge:"rewound"`
+		RequestTimeout int  `merge:"rewound"`
+		NewRule        int
 	}
 	if got := Conflicts(&Upstream{}, &Upstream{Pool{1, 1}, 1, 1}); !slices.Equal(got, []string{"tenant", "new_rule"}) {
 		t.Errorf("the conflicts are %q", got)

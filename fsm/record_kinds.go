@@ -7,7 +7,7 @@ import (
 )
 
 // A recordKind declares how restores and delegation treat one kind of record. Every table belongs
-// to exactly one kind. mergeRules declares the fields of the kinds that a restore compares.
+// to exactly one kind. The fields of the kinds that a restore compares have a merge tag.
 type recordKind struct {
 	name string
 	record.Traits

@@ -18,14 +18,14 @@ const (
 // A Role is a set of permissions. Roles are additive: a user with two roles is allowed to do
 // whatever either role allows.
 type Role struct {
-	Name        string   `cbor:"1,keyasint"`
-	Permissions []string `cbor:"2,keyasint"`           // see Permits
-	Resources   []string `cbor:"3,keyasint"`           // see ParseResource; a "!" prefix excludes from this role only
-	When        string   `cbor:"4,keyasint,omitempty"` // CEL condition; opaque to the state machine
-	Description string   `cbor:"5,keyasint,omitempty"`
-	Created     LogTime  `cbor:"6,keyasint,omitempty"` // set when applied
-	Updated     LogTime  `cbor:"7,keyasint,omitempty"` // set when applied
-	Revision    uint64   `cbor:"8,keyasint,omitempty"` // set when applied
+	Name        string   `cbor:"1,keyasint" merge:"rewound"`
+	Permissions []string `cbor:"2,keyasint" merge:"merged"`           // see Permits
+	Resources   []string `cbor:"3,keyasint" merge:"merged"`           // see ParseResource; a "!" prefix excludes from this role only
+	When        string   `cbor:"4,keyasint,omitempty" merge:"merged"` // CEL condition; opaque to the state machine
+	Description string   `cbor:"5,keyasint,omitempty" merge:"rewound"`
+	Created     LogTime  `cbor:"6,keyasint,omitempty" merge:"rewound"` // set when applied
+	Updated     LogTime  `cbor:"7,keyasint,omitempty" merge:"rewound"` // set when applied
+	Revision    uint64   `cbor:"8,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // Permissions for MCP clients. All other permissions are names of admin API operations.
@@ -159,12 +159,12 @@ func (p *problems) count(field string, n, limit int) {
 
 // A HeldRole is a role assignment, optionally restricted to some of the role's resources.
 type HeldRole struct {
-	Role string   `cbor:"1,keyasint"`
-	On   []string `cbor:"2,keyasint,omitempty"` // see ParseResource; empty means all of the role's resources
+	Role string   `cbor:"1,keyasint" merge:"merged"`
+	On   []string `cbor:"2,keyasint,omitempty" merge:"merged"` // see ParseResource; empty means all of the role's resources
 
 	// BuiltIn is set if an API token was given the built-in RoleApprover. A token can outlast a stored
 	// role of that name, and must not gain the built-in role then.
-	BuiltIn bool `cbor:"3,keyasint,omitempty"`
+	BuiltIn bool `cbor:"3,keyasint,omitempty" merge:"merged"`
 }
 
 // checkHeldRole validates h, using field as the prefix of its field names.
@@ -193,13 +193,13 @@ func IsScope(s string) bool {
 
 // A Block denies all access to a user or client, overriding any other rule.
 type Block struct {
-	Subject  string    `cbor:"1,keyasint"` // a user, email or client Subject
-	Reason   string    `cbor:"2,keyasint,omitempty"`
-	Until    LogTime   `cbor:"3,keyasint,omitempty"` // 0 means until the block is removed
-	By       Principal `cbor:"4,keyasint"`           // set when applied
-	At       LogTime   `cbor:"5,keyasint,omitempty"` // set when applied
-	Revision uint64    `cbor:"6,keyasint,omitempty"` // set when applied
-	Kind     BlockKind `cbor:"7,keyasint,omitempty"`
+	Subject  string    `cbor:"1,keyasint" merge:"rewound"` // a user, email or client Subject
+	Reason   string    `cbor:"2,keyasint,omitempty" merge:"rewound"`
+	Until    LogTime   `cbor:"3,keyasint,omitempty" merge:"merged"`  // 0 means until the block is removed
+	By       Principal `cbor:"4,keyasint" merge:"rewound"`           // set when applied
+	At       LogTime   `cbor:"5,keyasint,omitempty" merge:"rewound"` // set when applied
+	Revision uint64    `cbor:"6,keyasint,omitempty" merge:"rewound"` // set when applied
+	Kind     BlockKind `cbor:"7,keyasint,omitempty" merge:"merged"`
 }
 
 // A BlockKind distinguishes the state of an offboarded user from a rule. It is 0 in a block that was
@@ -271,9 +271,9 @@ const DefaultAccessStaleness = 5 * 60 * 1000
 
 // AccessSettings controls how access rules are enforced.
 type AccessSettings struct {
-	Mode         AccessMode `cbor:"1,keyasint,omitempty"`
-	Disclose     bool       `cbor:"2,keyasint,omitempty"` // report denials as such instead of as not found
-	MaxStaleness uint64     `cbor:"3,keyasint,omitempty"` // in ms; deny after this long without leader contact; see InEffect for 0
+	Mode         AccessMode `cbor:"1,keyasint,omitempty" merge:"merged"`
+	Disclose     bool       `cbor:"2,keyasint,omitempty" merge:"merged"` // report denials as such instead of as not found
+	MaxStaleness uint64     `cbor:"3,keyasint,omitempty" merge:"merged"` // in ms; deny after this long without leader contact; see InEffect for 0
 }
 
 // WithDefaults returns s with the default in place of a MaxStaleness of 0.
@@ -311,9 +311,9 @@ func (a *Access) Validate() error { return a.Settings.Validate() }
 // An Access holds the settings, counts and revision of the access rules as a whole. The record does
 // not exist until the rules are first changed.
 type Access struct {
-	Settings AccessSettings `cbor:"1,keyasint"`
-	Roles    uint64         `cbor:"2,keyasint,omitempty"` // number of roles
-	Grants   uint64         `cbor:"3,keyasint,omitempty"`
-	Blocks   uint64         `cbor:"4,keyasint,omitempty"`
-	Revision uint64         `cbor:"5,keyasint,omitempty"` // revision of the latest change to any rule
+	Settings AccessSettings `cbor:"1,keyasint" merge:"merged"`
+	Roles    uint64         `cbor:"2,keyasint,omitempty" merge:"rewound"` // number of roles
+	Grants   uint64         `cbor:"3,keyasint,omitempty" merge:"rewound"`
+	Blocks   uint64         `cbor:"4,keyasint,omitempty" merge:"rewound"`
+	Revision uint64         `cbor:"5,keyasint,omitempty" merge:"rewound"` // revision of the latest change to any rule
 }

@@ -72,8 +72,8 @@ func (s ApprovalState) Active() bool { return s == ApprovalPending || s == Appro
 
 // A Party is a principal that requests or decides an approval.
 type Party struct {
-	Principal Principal   `cbor:"1,keyasint"`
-	Creators  []Principal `cbor:"2,keyasint,omitempty"` // of its API token; see Token.Creators
+	Principal Principal   `cbor:"1,keyasint" merge:"merged"`
+	Creators  []Principal `cbor:"2,keyasint,omitempty" merge:"merged"` // of its API token; see Token.Creators
 }
 
 // controls reports whether other could be p, or hold an API token that p has created.
@@ -105,10 +105,10 @@ func (p *problems) party(field string, v Party) {
 
 // A Decision is one party's response to an approval request.
 type Decision struct {
-	By     Party   `cbor:"1,keyasint"`
-	Allow  bool    `cbor:"2,keyasint,omitempty"`
-	Reason string  `cbor:"3,keyasint,omitempty"`
-	At     LogTime `cbor:"4,keyasint,omitempty"` // set when applied
+	By     Party   `cbor:"1,keyasint" merge:"merged"`
+	Allow  bool    `cbor:"2,keyasint,omitempty" merge:"merged"`
+	Reason string  `cbor:"3,keyasint,omitempty" merge:"merged"`
+	At     LogTime `cbor:"4,keyasint,omitempty" merge:"merged"` // set when applied
 }
 
 // Validate reports every error in d.
@@ -122,29 +122,29 @@ func (d *Decision) Validate() error {
 // An Approval is the permission to send one tool call at most once. Its arguments are stored
 // separately, in ApprovalArguments.
 type Approval struct {
-	Binding      ID       `cbor:"1,keyasint"` // keyed hash of everything that identifies the call
-	Requester    Party    `cbor:"2,keyasint"`
-	Client       string   `cbor:"3,keyasint,omitempty"`
-	Server       string   `cbor:"4,keyasint"`
-	Tool         string   `cbor:"5,keyasint"` // name at the upstream
-	Guardrails   []string `cbor:"6,keyasint"`
-	Needed       uint32   `cbor:"7,keyasint,omitempty"`  // approvers other than the requester
-	Self         bool     `cbor:"8,keyasint,omitempty"`  // the requester must confirm
-	DecideWithin uint64   `cbor:"9,keyasint"`            // in ms
-	UseWithin    uint64   `cbor:"10,keyasint"`           // in ms
-	Announce     bool     `cbor:"11,keyasint,omitempty"` // notifications have yet to be delivered
+	Binding      ID       `cbor:"1,keyasint" merge:"merged"` // keyed hash of everything that identifies the call
+	Requester    Party    `cbor:"2,keyasint" merge:"merged"`
+	Client       string   `cbor:"3,keyasint,omitempty" merge:"merged"`
+	Server       string   `cbor:"4,keyasint" merge:"merged"`
+	Tool         string   `cbor:"5,keyasint" merge:"merged"` // name at the upstream
+	Guardrails   []string `cbor:"6,keyasint" merge:"merged"`
+	Needed       uint32   `cbor:"7,keyasint,omitempty" merge:"merged"`  // approvers other than the requester
+	Self         bool     `cbor:"8,keyasint,omitempty" merge:"merged"`  // the requester must confirm
+	DecideWithin uint64   `cbor:"9,keyasint" merge:"merged"`            // in ms
+	UseWithin    uint64   `cbor:"10,keyasint" merge:"merged"`           // in ms
+	Announce     bool     `cbor:"11,keyasint,omitempty" merge:"merged"` // notifications have yet to be delivered
 
 	// The remaining fields are set when a command is applied.
-	ID        ApprovalID    `cbor:"12,keyasint,omitempty"`
-	Timeline  Timeline      `cbor:"13,keyasint,omitzero"`
-	State     ApprovalState `cbor:"14,keyasint,omitempty"`
-	Decisions []Decision    `cbor:"15,keyasint,omitempty"`
-	Round     uint32        `cbor:"16,keyasint,omitempty"` // requests sent; above 1 if the upstream asked for input
-	UsedBy    ID            `cbor:"17,keyasint,omitzero"`  // identifies the attempt that used the latest round
-	Created   LogTime       `cbor:"18,keyasint,omitempty"`
-	Updated   LogTime       `cbor:"19,keyasint,omitempty"`
-	Expires   LogTime       `cbor:"20,keyasint,omitempty"` // deadline for the decision, then for the call
-	SentAt    LogTime       `cbor:"21,keyasint,omitempty"` // when an identical call was last sent, before this request
+	ID        ApprovalID    `cbor:"12,keyasint,omitempty" merge:"merged"`
+	Timeline  Timeline      `cbor:"13,keyasint,omitzero" merge:"merged"`
+	State     ApprovalState `cbor:"14,keyasint,omitempty" merge:"merged"`
+	Decisions []Decision    `cbor:"15,keyasint,omitempty" merge:"merged"`
+	Round     uint32        `cbor:"16,keyasint,omitempty" merge:"merged"` // requests sent; above 1 if the upstream asked for input
+	UsedBy    ID            `cbor:"17,keyasint,omitzero" merge:"merged"`  // identifies the attempt that used the latest round
+	Created   LogTime       `cbor:"18,keyasint,omitempty" merge:"merged"`
+	Updated   LogTime       `cbor:"19,keyasint,omitempty" merge:"merged"`
+	Expires   LogTime       `cbor:"20,keyasint,omitempty" merge:"merged"` // deadline for the decision, then for the call
+	SentAt    LogTime       `cbor:"21,keyasint,omitempty" merge:"merged"` // when an identical call was last sent, before this request
 }
 
 // StateAt returns the state of a, taking into account that it may have expired. A restore starts a

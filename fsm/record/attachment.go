@@ -20,16 +20,16 @@ const (
 // An Attachment is a session's state at one upstream. It holds the data that any node needs to
 // resume the upstream session, never a connection.
 type Attachment struct {
-	Alias         string   `cbor:"1,keyasint"`
-	Protocol      string   `cbor:"2,keyasint,omitempty"` // protocol version negotiated with the upstream
-	Session       []byte   `cbor:"3,keyasint,omitempty"` // upstream session ID; sealed because it is a bearer secret
-	Subscriptions []string `cbor:"4,keyasint,omitempty"` // URIs as the upstream names them, ascending
-	Events        []byte   `cbor:"5,keyasint,omitempty"` // Events for each subscription; empty means EventUpdate for all
-	Site          uint8    `cbor:"6,keyasint,omitempty"` // index of the upstream URL that has Session; 0 is the first
-	Cookies       []byte   `cbor:"7,keyasint,omitempty"` // sealed cookies for Session; see docs/format/cookies.md
-	Login         uint64   `cbor:"8,keyasint,omitempty"` // Connection.Login of the account that opened Session; 0 if there is none
-	Replica       uint64   `cbor:"9,keyasint,omitempty"` // ID of the replica that has Session; 0 unless the upstream is balanced
-	Address       ID       `cbor:"10,keyasint,omitzero"` // hash of the UpstreamAddress that has Session; it takes precedence over Site
+	Alias         string   `cbor:"1,keyasint" merge:"rewound"`
+	Protocol      string   `cbor:"2,keyasint,omitempty" merge:"rewound"` // protocol version negotiated with the upstream
+	Session       []byte   `cbor:"3,keyasint,omitempty" merge:"rewound"` // upstream session ID; sealed because it is a bearer secret
+	Subscriptions []string `cbor:"4,keyasint,omitempty" merge:"rewound"` // URIs as the upstream names them, ascending
+	Events        []byte   `cbor:"5,keyasint,omitempty" merge:"rewound"` // Events for each subscription; empty means EventUpdate for all
+	Site          uint8    `cbor:"6,keyasint,omitempty" merge:"rewound"` // index of the upstream URL that has Session; 0 is the first
+	Cookies       []byte   `cbor:"7,keyasint,omitempty" merge:"rewound"` // sealed cookies for Session; see docs/format/cookies.md
+	Login         uint64   `cbor:"8,keyasint,omitempty" merge:"rewound"` // Connection.Login of the account that opened Session; 0 if there is none
+	Replica       uint64   `cbor:"9,keyasint,omitempty" merge:"rewound"` // ID of the replica that has Session; 0 unless the upstream is balanced
+	Address       ID       `cbor:"10,keyasint,omitzero" merge:"rewound"` // hash of the UpstreamAddress that has Session; it takes precedence over Site
 }
 
 // Events is a bit set of resource events. The values are permanent.

@@ -111,29 +111,29 @@ const (
 
 // An AuditRule determines what is recorded for matching requests.
 type AuditRule struct {
-	Subjects  []string       `cbor:"1,keyasint,omitempty"` // see ParseSubject; empty matches all callers, even unauthenticated
-	On        []string       `cbor:"2,keyasint,omitempty"` // see ParseResource; empty matches everything
-	Level     AuditLevel     `cbor:"3,keyasint,omitempty"`
-	Arguments AuditArguments `cbor:"4,keyasint,omitempty"`
-	Fields    []string       `cbor:"5,keyasint,omitempty"` // with ArgumentsPlain, record only these arguments
-	Before    bool           `cbor:"6,keyasint,omitempty"` // persist the event before sending the call
-	Errors    string         `cbor:"7,keyasint,omitempty"` // ErrorsText, or "" to record only the cause of a failure
+	Subjects  []string       `cbor:"1,keyasint,omitempty" merge:"merged"` // see ParseSubject; empty matches all callers, even unauthenticated
+	On        []string       `cbor:"2,keyasint,omitempty" merge:"merged"` // see ParseResource; empty matches everything
+	Level     AuditLevel     `cbor:"3,keyasint,omitempty" merge:"merged"`
+	Arguments AuditArguments `cbor:"4,keyasint,omitempty" merge:"merged"`
+	Fields    []string       `cbor:"5,keyasint,omitempty" merge:"merged"` // with ArgumentsPlain, record only these arguments
+	Before    bool           `cbor:"6,keyasint,omitempty" merge:"merged"` // persist the event before sending the call
+	Errors    string         `cbor:"7,keyasint,omitempty" merge:"merged"` // ErrorsText, or "" to record only the cause of a failure
 }
 
 // AuditSettings controls what the audit log records in addition to changes, and for how long.
 type AuditSettings struct {
-	Calls    bool        `cbor:"1,keyasint,omitempty"` // record requests as well as changes
-	Rules    []AuditRule `cbor:"2,keyasint,omitempty"` // the first matching rule applies
-	MaxAge   uint64      `cbor:"3,keyasint,omitempty"` // in ms; 0 means DefaultAuditAge
-	MaxBytes uint64      `cbor:"4,keyasint,omitempty"` // per node; 0 means DefaultAuditBytes
-	Drop     bool        `cbor:"5,keyasint,omitempty"` // drop and count unwritable events instead of rejecting requests
-	Revision uint64      `cbor:"6,keyasint,omitempty"` // set when applied
+	Calls    bool        `cbor:"1,keyasint,omitempty" merge:"merged"`   // record requests as well as changes
+	Rules    []AuditRule `cbor:"2,keyasint,omitempty" merge:"merged"`   // the first matching rule applies
+	MaxAge   uint64      `cbor:"3,keyasint,omitempty" merge:"reported"` // in ms; 0 means DefaultAuditAge
+	MaxBytes uint64      `cbor:"4,keyasint,omitempty" merge:"reported"` // per node; 0 means DefaultAuditBytes
+	Drop     bool        `cbor:"5,keyasint,omitempty" merge:"merged"`   // drop and count unwritable events instead of rejecting requests
+	Revision uint64      `cbor:"6,keyasint,omitempty" merge:"rewound"`  // set when applied
 
-	Usage UsageMode `cbor:"7,keyasint,omitempty"`
+	Usage UsageMode `cbor:"7,keyasint,omitempty" merge:"merged"`
 
 	// TotalsByDefault is set by an upgrade from a version without usage history, whose administrators
 	// could not decline the recording of users. It lasts until Usage is set.
-	TotalsByDefault bool `cbor:"8,keyasint,omitempty"`
+	TotalsByDefault bool `cbor:"8,keyasint,omitempty" merge:"merged"`
 }
 
 // Default retention of audit events. The limit that is reached first applies.
@@ -264,10 +264,10 @@ func (h *AuditHead) Validate() error {
 // applies it to its own events and to its copies, including a node that was unavailable at the
 // time.
 type Erasure struct {
-	Of       Hash      `cbor:"1,keyasint"`           // see ErasureOf; a hash, so the state does not name the user
-	At       LogTime   `cbor:"2,keyasint,omitempty"` // set when applied
-	By       Principal `cbor:"3,keyasint,omitzero"`  // set when applied
-	Revision uint64    `cbor:"4,keyasint,omitempty"` // set when applied
+	Of       Hash      `cbor:"1,keyasint" merge:"merged"`            // see ErasureOf; a hash, so the state does not name the user
+	At       LogTime   `cbor:"2,keyasint,omitempty" merge:"merged"`  // set when applied
+	By       Principal `cbor:"3,keyasint,omitzero" merge:"rewound"`  // set when applied
+	Revision uint64    `cbor:"4,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // ErasureOf returns the hash that identifies a user in an Erasure, given the text form of the

@@ -25,16 +25,16 @@ const (
 
 // A CacheRule enables caching for an upstream's results.
 type CacheRule struct {
-	What    string `cbor:"1,keyasint"`
-	Name    string `cbor:"2,keyasint,omitempty"` // the upstream's name or URI, optionally ending in a wildcard; for tools, see FitTool
-	TTL     uint64 `cbor:"3,keyasint"`           // in ms
-	MaxSize uint32 `cbor:"4,keyasint,omitempty"` // results per node; 0 means limited only by space
+	What    string `cbor:"1,keyasint" merge:"merged"`
+	Name    string `cbor:"2,keyasint,omitempty" merge:"merged"`  // the upstream's name or URI, optionally ending in a wildcard; for tools, see FitTool
+	TTL     uint64 `cbor:"3,keyasint" merge:"merged"`            // in ms
+	MaxSize uint32 `cbor:"4,keyasint,omitempty" merge:"rewound"` // results per node; 0 means limited only by space
 
-	Public         bool `cbor:"5,keyasint,omitempty"` // share results between principals
-	IgnoreEvents   bool `cbor:"6,keyasint,omitempty"` // do not invalidate when the upstream reports a change
-	IgnoreWrites   bool `cbor:"7,keyasint,omitempty"` // do not invalidate when a tool that writes is called
-	WriteThrough   bool `cbor:"8,keyasint,omitempty"` // store the result on disk and in Redis before responding
-	EvenIfItWrites bool `cbor:"9,keyasint,omitempty"` // treat the tools as read-only, whatever the upstream declares
+	Public         bool `cbor:"5,keyasint,omitempty" merge:"merged"`  // share results between principals
+	IgnoreEvents   bool `cbor:"6,keyasint,omitempty" merge:"merged"`  // do not invalidate when the upstream reports a change
+	IgnoreWrites   bool `cbor:"7,keyasint,omitempty" merge:"merged"`  // do not invalidate when a tool that writes is called
+	WriteThrough   bool `cbor:"8,keyasint,omitempty" merge:"rewound"` // store the result on disk and in Redis before responding
+	EvenIfItWrites bool `cbor:"9,keyasint,omitempty" merge:"merged"`  // treat the tools as read-only, whatever the upstream declares
 }
 
 // Fit returns how specifically r matches an item: 0 for no match, and a higher score for a longer

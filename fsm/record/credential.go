@@ -37,34 +37,34 @@ const (
 // A Credential is used by the cluster to authenticate to upstreams in place of clients' tokens,
 // which never leave the cluster. Its secrets are sealed under the cluster's keys.
 type Credential struct {
-	Name         string   `cbor:"1,keyasint"` // [a-z0-9][a-z0-9-]*
-	Kind         string   `cbor:"2,keyasint"`
-	Header       string   `cbor:"3,keyasint,omitempty"` // comma-separated header names; "" means Authorization
-	TokenURL     string   `cbor:"4,keyasint,omitempty"` // oauth, login and UsesIDJAG
-	ClientID     string   `cbor:"5,keyasint,omitempty"` // oauth, login and UsesIDJAG
-	Scopes       []string `cbor:"6,keyasint,omitempty"` // oauth and login
-	Resource     string   `cbor:"7,keyasint,omitempty"` // oauth and login: resource indicator (RFC 8707); "" omits it
-	Secret       []byte   `cbor:"8,keyasint"`           // sealed header values, one per line, the client secret or a private key
-	Token        []byte   `cbor:"9,keyasint,omitempty"` // latest access token, sealed
-	TokenExpires LogTime  `cbor:"10,keyasint,omitempty"`
-	Created      LogTime  `cbor:"11,keyasint,omitempty"` // set when applied
-	Updated      LogTime  `cbor:"12,keyasint,omitempty"` // set by PutCredential; a token refresh does not change it
-	Revision     uint64   `cbor:"13,keyasint,omitempty"` // set when applied
+	Name         string   `cbor:"1,keyasint" merge:"rewound"` // [a-z0-9][a-z0-9-]*
+	Kind         string   `cbor:"2,keyasint" merge:"exclusive"`
+	Header       string   `cbor:"3,keyasint,omitempty" merge:"exclusive"` // comma-separated header names; "" means Authorization
+	TokenURL     string   `cbor:"4,keyasint,omitempty" merge:"exclusive"` // oauth, login and UsesIDJAG
+	ClientID     string   `cbor:"5,keyasint,omitempty" merge:"exclusive"` // oauth, login and UsesIDJAG
+	Scopes       []string `cbor:"6,keyasint,omitempty" merge:"exclusive"` // oauth and login
+	Resource     string   `cbor:"7,keyasint,omitempty" merge:"exclusive"` // oauth and login: resource indicator (RFC 8707); "" omits it
+	Secret       []byte   `cbor:"8,keyasint" merge:"merged"`              // sealed header values, one per line, the client secret or a private key
+	Token        []byte   `cbor:"9,keyasint,omitempty" merge:"rewound"`   // latest access token, sealed
+	TokenExpires LogTime  `cbor:"10,keyasint,omitempty" merge:"rewound"`
+	Created      LogTime  `cbor:"11,keyasint,omitempty" merge:"rewound"` // set when applied
+	Updated      LogTime  `cbor:"12,keyasint,omitempty" merge:"rewound"` // set by PutCredential; a token refresh does not change it
+	Revision     uint64   `cbor:"13,keyasint,omitempty" merge:"rewound"` // set when applied
 
-	CertificateSubject string  `cbor:"14,keyasint,omitempty"` // certificate only; at most MaxCertificateSubject bytes
-	CertificateExpires LogTime `cbor:"15,keyasint,omitempty"` // certificate, or a private key that has a certificate
+	CertificateSubject string  `cbor:"14,keyasint,omitempty" merge:"exclusive"` // certificate only; at most MaxCertificateSubject bytes
+	CertificateExpires LogTime `cbor:"15,keyasint,omitempty" merge:"rewound"`   // certificate, or a private key that has a certificate
 
-	Login Login `cbor:"16,keyasint,omitzero"` // login, key and exchange only
+	Login Login `cbor:"16,keyasint,omitzero" merge:"merged"` // login, key and exchange only
 
-	Query []string `cbor:"17,keyasint,omitempty"` // query and key: the parameters that replace Header
-	User  string   `cbor:"18,keyasint,omitempty"` // basic only
-	Basic bool     `cbor:"19,keyasint,omitempty"` // key only: each key is sent with basic authentication
+	Query []string `cbor:"17,keyasint,omitempty" merge:"exclusive"` // query and key: the parameters that replace Header
+	User  string   `cbor:"18,keyasint,omitempty" merge:"exclusive"` // basic only
+	Basic bool     `cbor:"19,keyasint,omitempty" merge:"exclusive"` // key only: each key is sent with basic authentication
 
-	AuthMethod      string `cbor:"20,keyasint,omitempty"` // oauth only: AuthPrivateKey, or "" for a client secret
-	Issuer          string `cbor:"21,keyasint,omitempty"` // AuthPrivateKey only: the audience of assertions; "" means TokenURL
-	ClientAssertion string `cbor:"22,keyasint,omitempty"` // oauth only: names a token file in the nodes' configuration, which replaces Secret
+	AuthMethod      string `cbor:"20,keyasint,omitempty" merge:"exclusive"` // oauth only: AuthPrivateKey, or "" for a client secret
+	Issuer          string `cbor:"21,keyasint,omitempty" merge:"exclusive"` // AuthPrivateKey only: the audience of assertions; "" means TokenURL
+	ClientAssertion string `cbor:"22,keyasint,omitempty" merge:"exclusive"` // oauth only: names a token file in the nodes' configuration, which replaces Secret
 
-	Variables []string `cbor:"23,keyasint,omitempty"` // variables only: the names of the values in Secret
+	Variables []string `cbor:"23,keyasint,omitempty" merge:"exclusive"` // variables only: the names of the values in Secret
 }
 
 // HasAssertionSettings reports whether c has any setting for client assertions.

@@ -28,19 +28,19 @@ func (s DirectoryState) Denies() bool { return s == DirectoryInactive || s == Di
 
 // A DirectoryUser is what an identity provider has reported about a user through SCIM.
 type DirectoryUser struct {
-	Issuer  string         `cbor:"1,keyasint"`
-	Subject string         `cbor:"2,keyasint,omitempty"` // the externalId; if empty, the record applies to nobody
-	ID      ID             `cbor:"3,keyasint,omitzero"`
-	State   DirectoryState `cbor:"4,keyasint,omitempty"`
-	Names   DirectoryNames `cbor:"5,keyasint,omitzero"`
-	Groups  []ID           `cbor:"6,keyasint,omitempty"` // sorted; can include deleted groups
+	Issuer  string         `cbor:"1,keyasint" merge:"merged"`
+	Subject string         `cbor:"2,keyasint,omitempty" merge:"merged"` // the externalId; if empty, the record applies to nobody
+	ID      ID             `cbor:"3,keyasint,omitzero" merge:"merged"`
+	State   DirectoryState `cbor:"4,keyasint,omitempty" merge:"merged"`
+	Names   DirectoryNames `cbor:"5,keyasint,omitzero" merge:"merged"`
+	Groups  []ID           `cbor:"6,keyasint,omitempty" merge:"merged"` // sorted; can include deleted groups
 
-	Deactivated LogTime `cbor:"7,keyasint,omitempty"` // the last deactivation
+	Deactivated LogTime `cbor:"7,keyasint,omitempty" merge:"merged"` // the last deactivation
 	// Dormant is set from a deactivation until the subject, active again, presents a token that was
 	// issued after Deactivated. It denies the API tokens for and by the user.
-	Dormant bool `cbor:"8,keyasint,omitempty"`
+	Dormant bool `cbor:"8,keyasint,omitempty" merge:"merged"`
 
-	Stamp DirectoryStamp `cbor:"9,keyasint,omitzero"`
+	Stamp DirectoryStamp `cbor:"9,keyasint,omitzero" merge:"merged"`
 }
 
 // Principal returns the user whom u describes.
@@ -48,12 +48,12 @@ func (u *DirectoryUser) Principal() Principal { return Principal{Issuer: u.Issue
 
 // A DirectoryStamp orders the states of one record, also across timelines.
 type DirectoryStamp struct {
-	Created  LogTime `cbor:"1,keyasint,omitempty"`
-	Modified LogTime `cbor:"2,keyasint,omitempty"`
-	Version  uint64  `cbor:"3,keyasint,omitempty"` // counts the changes
+	Created  LogTime `cbor:"1,keyasint,omitempty" merge:"merged"`
+	Modified LogTime `cbor:"2,keyasint,omitempty" merge:"merged"`
+	Version  uint64  `cbor:"3,keyasint,omitempty" merge:"merged"` // counts the changes
 
 	// Reduced is when a user last lost a membership, or a group a name.
-	Reduced LogTime `cbor:"4,keyasint,omitempty"`
+	Reduced LogTime `cbor:"4,keyasint,omitempty" merge:"merged"`
 }
 
 // After reports whether s is newer than other.
@@ -63,22 +63,22 @@ func (s DirectoryStamp) After(other DirectoryStamp) bool {
 
 // DirectoryNames holds the attributes that describe a user to people. They authorize nothing.
 type DirectoryNames struct {
-	UserName    string           `cbor:"1,keyasint,omitempty"` // empty after an erasure
-	DisplayName string           `cbor:"2,keyasint,omitempty"`
-	Formatted   string           `cbor:"3,keyasint,omitempty"`
-	Family      string           `cbor:"4,keyasint,omitempty"`
-	Given       string           `cbor:"5,keyasint,omitempty"`
-	Middle      string           `cbor:"6,keyasint,omitempty"`
-	Prefix      string           `cbor:"7,keyasint,omitempty"`
-	Suffix      string           `cbor:"8,keyasint,omitempty"`
-	Emails      []DirectoryEmail `cbor:"9,keyasint,omitempty"`
+	UserName    string           `cbor:"1,keyasint,omitempty" merge:"merged"` // empty after an erasure
+	DisplayName string           `cbor:"2,keyasint,omitempty" merge:"merged"`
+	Formatted   string           `cbor:"3,keyasint,omitempty" merge:"merged"`
+	Family      string           `cbor:"4,keyasint,omitempty" merge:"merged"`
+	Given       string           `cbor:"5,keyasint,omitempty" merge:"merged"`
+	Middle      string           `cbor:"6,keyasint,omitempty" merge:"merged"`
+	Prefix      string           `cbor:"7,keyasint,omitempty" merge:"merged"`
+	Suffix      string           `cbor:"8,keyasint,omitempty" merge:"merged"`
+	Emails      []DirectoryEmail `cbor:"9,keyasint,omitempty" merge:"merged"`
 }
 
 // A DirectoryEmail is an address from SCIM. It confers no ownership.
 type DirectoryEmail struct {
-	Value   string `cbor:"1,keyasint,omitempty"`
-	Type    string `cbor:"2,keyasint,omitempty"`
-	Primary *bool  `cbor:"3,keyasint,omitempty"` // nil if the provider omitted it
+	Value   string `cbor:"1,keyasint,omitempty" merge:"merged"`
+	Type    string `cbor:"2,keyasint,omitempty" merge:"merged"`
+	Primary *bool  `cbor:"3,keyasint,omitempty" merge:"merged"` // nil if the provider omitted it
 }
 
 // Display returns the best name for people, or "".
@@ -109,11 +109,11 @@ func (n *DirectoryNames) Validate() error {
 
 // A DirectoryGroup is a group from SCIM. Its members are stored in DirectoryUser.Groups.
 type DirectoryGroup struct {
-	Issuer      string         `cbor:"1,keyasint"`
-	ID          ID             `cbor:"2,keyasint"`
-	DisplayName string         `cbor:"3,keyasint,omitempty"` // empty in the tombstone of a deleted group
-	ExternalID  string         `cbor:"4,keyasint,omitempty"`
-	Stamp       DirectoryStamp `cbor:"5,keyasint,omitzero"` // also changes with the members
+	Issuer      string         `cbor:"1,keyasint" merge:"merged"`
+	ID          ID             `cbor:"2,keyasint" merge:"merged"`
+	DisplayName string         `cbor:"3,keyasint,omitempty" merge:"merged"` // empty in the tombstone of a deleted group
+	ExternalID  string         `cbor:"4,keyasint,omitempty" merge:"merged"`
+	Stamp       DirectoryStamp `cbor:"5,keyasint,omitzero" merge:"merged"` // also changes with the members
 }
 
 // Exists reports whether g is neither a tombstone nor the zero value.
@@ -130,15 +130,15 @@ func (g *DirectoryGroup) Validate() error {
 
 // A DirectorySummary describes the SCIM records of one issuer.
 type DirectorySummary struct {
-	Issuer   string `cbor:"1,keyasint"`
-	Users    int64  `cbor:"2,keyasint,omitempty"` // active or inactive
-	Inactive int64  `cbor:"3,keyasint,omitempty"`
-	Deleted  int64  `cbor:"4,keyasint,omitempty"` // tombstones of subjects
-	Unlinked int64  `cbor:"5,keyasint,omitempty"` // the Users who have no externalId
-	Groups   int64  `cbor:"6,keyasint,omitempty"`
-	Writes   uint64 `cbor:"7,keyasint,omitempty"` // of users and groups, ever
+	Issuer   string `cbor:"1,keyasint" merge:"merged"`
+	Users    int64  `cbor:"2,keyasint,omitempty" merge:"merged"` // active or inactive
+	Inactive int64  `cbor:"3,keyasint,omitempty" merge:"merged"`
+	Deleted  int64  `cbor:"4,keyasint,omitempty" merge:"merged"` // tombstones of subjects
+	Unlinked int64  `cbor:"5,keyasint,omitempty" merge:"merged"` // the Users who have no externalId
+	Groups   int64  `cbor:"6,keyasint,omitempty" merge:"merged"`
+	Writes   uint64 `cbor:"7,keyasint,omitempty" merge:"merged"` // of users and groups, ever
 
-	LastRequest LogTime `cbor:"8,keyasint,omitempty"` // that succeeded; can be minutes behind
+	LastRequest LogTime `cbor:"8,keyasint,omitempty" merge:"merged"` // that succeeded; can be minutes behind
 }
 
 // A DirectoryEvent is the content of a change event for a SCIM request. It contains no names.

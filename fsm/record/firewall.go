@@ -36,21 +36,21 @@ const (
 // A Firewall is an ordered list of rules, in which the first rule that matches a connection
 // applies. It never affects the peer port or loopback connections.
 type Firewall struct {
-	Deny     bool           `cbor:"1,keyasint,omitempty"` // deny connections to the mcp and admin ports that match no rule
-	Rules    []FirewallRule `cbor:"2,keyasint,omitempty"`
-	By       Principal      `cbor:"3,keyasint,omitzero"`  // set when applied
-	At       LogTime        `cbor:"4,keyasint,omitempty"` // set when applied
-	Revision uint64         `cbor:"5,keyasint,omitempty"` // set when applied
+	Deny     bool           `cbor:"1,keyasint,omitempty" merge:"merged"` // deny connections to the mcp and admin ports that match no rule
+	Rules    []FirewallRule `cbor:"2,keyasint,omitempty" merge:"merged"`
+	By       Principal      `cbor:"3,keyasint,omitzero" merge:"rewound"`  // set when applied
+	At       LogTime        `cbor:"4,keyasint,omitempty" merge:"rewound"` // set when applied
+	Revision uint64         `cbor:"5,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // A FirewallRule allows or denies matching connections.
 type FirewallRule struct {
-	Protocol    string `cbor:"1,keyasint"`
-	Source      string `cbor:"2,keyasint,omitempty"` // address or prefix; "" matches any
-	Destination string `cbor:"3,keyasint,omitempty"` // the node's address or prefix; "" matches any
-	Port        string `cbor:"4,keyasint,omitempty"` // number, range such as 8000-8100, mcp or admin; "" means mcp and admin for tcp, otherwise all
-	Deny        bool   `cbor:"5,keyasint,omitempty"`
-	Comment     string `cbor:"6,keyasint,omitempty"`
+	Protocol    string `cbor:"1,keyasint" merge:"merged"`
+	Source      string `cbor:"2,keyasint,omitempty" merge:"merged"` // address or prefix; "" matches any
+	Destination string `cbor:"3,keyasint,omitempty" merge:"merged"` // the node's address or prefix; "" matches any
+	Port        string `cbor:"4,keyasint,omitempty" merge:"merged"` // number, range such as 8000-8100, mcp or admin; "" means mcp and admin for tcp, otherwise all
+	Deny        bool   `cbor:"5,keyasint,omitempty" merge:"merged"`
+	Comment     string `cbor:"6,keyasint,omitempty" merge:"rewound"`
 }
 
 // Validate reports every error in f, with rules numbered from 1.

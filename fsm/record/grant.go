@@ -20,23 +20,23 @@ const MaxGrantParts = 64
 // each subject and role. On, Scopes and Expires are its first part, so a reader that ignores Also
 // allows less. Code that evaluates a stored grant visits Parts.
 type Grant struct {
-	Subject  string      `cbor:"1,keyasint"` // see Subject
-	Role     string      `cbor:"2,keyasint"`
-	On       []string    `cbor:"3,keyasint,omitempty"` // see HeldRole
-	Scopes   []string    `cbor:"4,keyasint,omitempty"` // applies only to tokens that have all of these scopes
-	Expires  LogTime     `cbor:"5,keyasint,omitempty"` // 0 means never
-	By       Principal   `cbor:"6,keyasint"`           // set when applied
-	At       LogTime     `cbor:"7,keyasint,omitempty"` // set when applied
-	Revision uint64      `cbor:"8,keyasint,omitempty"` // set when applied
-	Also     []GrantPart `cbor:"9,keyasint,omitempty"`
+	Subject  string      `cbor:"1,keyasint" merge:"rewound"` // see Subject
+	Role     string      `cbor:"2,keyasint" merge:"rewound"`
+	On       []string    `cbor:"3,keyasint,omitempty" merge:"merged"`  // see HeldRole
+	Scopes   []string    `cbor:"4,keyasint,omitempty" merge:"merged"`  // applies only to tokens that have all of these scopes
+	Expires  LogTime     `cbor:"5,keyasint,omitempty" merge:"merged"`  // 0 means never
+	By       Principal   `cbor:"6,keyasint" merge:"rewound"`           // set when applied
+	At       LogTime     `cbor:"7,keyasint,omitempty" merge:"rewound"` // set when applied
+	Revision uint64      `cbor:"8,keyasint,omitempty" merge:"rewound"` // set when applied
+	Also     []GrantPart `cbor:"9,keyasint,omitempty" merge:"merged"`
 }
 
 // A GrantPart is a further part of a Grant. Its fields have the same meanings, and it inherits none
 // of them from the first part.
 type GrantPart struct {
-	On      []string `cbor:"3,keyasint,omitempty"`
-	Scopes  []string `cbor:"4,keyasint,omitempty"`
-	Expires LogTime  `cbor:"5,keyasint,omitempty"`
+	On      []string `cbor:"3,keyasint,omitempty" merge:"merged"`
+	Scopes  []string `cbor:"4,keyasint,omitempty" merge:"merged"`
+	Expires LogTime  `cbor:"5,keyasint,omitempty" merge:"merged"`
 }
 
 // Parts returns each part of g as a grant without Also. g allows what any of them allows.

@@ -68,93 +68,93 @@ const (
 // the state machine; the admin API checks them.
 type Guardrail struct {
 	// Why the guardrail exists.
-	Description string `cbor:"1,keyasint,omitempty" json:"description,omitempty" title:"Description"`
+	Description string `cbor:"1,keyasint,omitempty" json:"description,omitempty" title:"Description" merge:"rewound" impact:"known"`
 
 	// Patterns such as server/crm, crm__search_* or *.
-	On []string `cbor:"2,keyasint" json:"on" title:"Applies to"`
+	On []string `cbor:"2,keyasint" json:"on" title:"Applies to" merge:"merged" impact:"unknown"`
 
 	// Patterns that the guardrail does not apply to.
-	Except []string `cbor:"3,keyasint,omitempty" json:"except,omitempty" title:"Except"`
+	Except []string `cbor:"3,keyasint,omitempty" json:"except,omitempty" title:"Except" merge:"merged" impact:"unknown"`
 
 	// Users, groups or clients, such as user:corp#alice or group:corp#sales; empty matches everyone.
-	Who []string `cbor:"4,keyasint,omitempty" json:"who,omitempty" title:"Callers"`
+	Who []string `cbor:"4,keyasint,omitempty" json:"who,omitempty" title:"Callers" merge:"merged" impact:"unknown"`
 
 	// A CEL expression such as args.amount > 500; it counts as true if it cannot be evaluated.
-	When string `cbor:"5,keyasint,omitempty" json:"when,omitempty" title:"Condition"`
+	When string `cbor:"5,keyasint,omitempty" json:"when,omitempty" title:"Condition" merge:"merged" impact:"unknown"`
 
 	// The built-in detectors.
 	//
 	// Detect and Patterns count as one check.
-	Detect []string `cbor:"6,keyasint,omitempty" json:"detect,omitempty" title:"Detectors"`
+	Detect []string `cbor:"6,keyasint,omitempty" json:"detect,omitempty" title:"Detectors" merge:"merged" impact:"unknown"`
 
 	// Custom detectors in Go syntax.
-	Patterns []string `cbor:"7,keyasint,omitempty" json:"patterns,omitempty" title:"Regular expressions"`
+	Patterns []string `cbor:"7,keyasint,omitempty" json:"patterns,omitempty" title:"Regular expressions" merge:"merged" impact:"unknown"`
 
 	// The maximum size of the JSON, such as 64KiB.
-	MaxSize notation.Size `cbor:"8,keyasint,omitempty" json:"max_size,omitzero" title:"Size limit"`
+	MaxSize notation.Size `cbor:"8,keyasint,omitempty" json:"max_size,omitzero" title:"Size limit" merge:"merged" impact:"unknown"`
 
 	// A service that allows, denies or changes each message.
-	Webhook string `cbor:"9,keyasint,omitempty" json:"webhook,omitempty" title:"Webhook URL"`
+	Webhook string `cbor:"9,keyasint,omitempty" json:"webhook,omitempty" title:"Webhook URL" merge:"merged" impact:"unknown"`
 
 	// An access evaluation endpoint that allows or denies each call.
-	AuthZEN string `cbor:"10,keyasint,omitempty" json:"authzen,omitempty" title:"AuthZEN URL"`
+	AuthZEN string `cbor:"10,keyasint,omitempty" json:"authzen,omitempty" title:"AuthZEN URL" merge:"merged" impact:"unknown"`
 
 	// Signs the requests to the webhook, or is sent to the AuthZEN endpoint.
-	Credential string `cbor:"11,keyasint,omitempty" json:"credential,omitempty" title:"Credential"`
+	Credential string `cbor:"11,keyasint,omitempty" json:"credential,omitempty" title:"Credential" merge:"merged" impact:"unknown"`
 
 	// Use the payload that the webhook returns.
-	MayChange bool `cbor:"12,keyasint,omitempty" json:"may_change,omitempty" title:"Webhook can change messages"`
+	MayChange bool `cbor:"12,keyasint,omitempty" json:"may_change,omitempty" title:"Webhook can change messages" merge:"merged" impact:"unknown"`
 
 	// For an external check; empty means 2s.
-	Timeout notation.Duration `cbor:"13,keyasint,omitempty" json:"timeout,omitzero" title:"Timeout"`
+	Timeout notation.Duration `cbor:"13,keyasint,omitempty" json:"timeout,omitzero" title:"Timeout" merge:"merged" impact:"unknown"`
 
 	// Empty means block.
-	OnError string `cbor:"14,keyasint,omitempty" json:"on_error,omitempty" title:"If the check fails" enum:"block,allow"`
+	OnError string `cbor:"14,keyasint,omitempty" json:"on_error,omitempty" title:"If the check fails" enum:"block,allow" merge:"merged" impact:"unknown"`
 
 	// Empty means results for detectors and size limits, both for a webhook, and arguments otherwise.
-	In string `cbor:"15,keyasint,omitempty" json:"in,omitempty" title:"Inspect" enum:"arguments,results,both"`
+	In string `cbor:"15,keyasint,omitempty" json:"in,omitempty" title:"Inspect" enum:"arguments,results,both" merge:"merged" impact:"unknown"`
 
 	// Applies to each match, or to every call in scope if there is no check.
-	Action string `cbor:"16,keyasint,omitempty" json:"action,omitempty" title:"Action" enum:"block,redact,truncate,approve,once"`
+	Action string `cbor:"16,keyasint,omitempty" json:"action,omitempty" title:"Action" enum:"block,redact,truncate,approve,once" merge:"merged" impact:"unknown"`
 
 	// Record what would happen, and change nothing.
-	Observe bool `cbor:"17,keyasint,omitempty" json:"observe,omitempty" title:"Observe only"`
+	Observe bool `cbor:"17,keyasint,omitempty" json:"observe,omitempty" title:"Observe only" merge:"merged" impact:"unknown"`
 
 	// Marks callers that receive a response, for conditions that read caller.taints.
-	Taint string `cbor:"18,keyasint,omitempty" json:"taint,omitempty" title:"Taint"`
+	Taint string `cbor:"18,keyasint,omitempty" json:"taint,omitempty" title:"Taint" merge:"merged" impact:"unknown"`
 
 	// The minimum time that a taint lasts (empty means 1h), or the window of the action once (empty means 10m).
-	For notation.Duration `cbor:"19,keyasint,omitempty" json:"for,omitzero" title:"Duration"`
+	For notation.Duration `cbor:"19,keyasint,omitempty" json:"for,omitzero" title:"Duration" merge:"merged" impact:"unknown"`
 
 	// Empty means others; self asks the requester to confirm.
-	By string `cbor:"20,keyasint,omitempty" json:"by,omitempty" title:"Approved by" enum:"others,self"`
+	By string `cbor:"20,keyasint,omitempty" json:"by,omitempty" title:"Approved by" enum:"others,self" merge:"merged" impact:"unknown"`
 
 	// How many different people must allow a call; empty means 1.
-	Approvals uint32 `cbor:"21,keyasint,omitempty" json:"approvals,omitempty" title:"Approvers"`
+	Approvals uint32 `cbor:"21,keyasint,omitempty" json:"approvals,omitempty" title:"Approvers" merge:"merged" impact:"unknown"`
 
 	// At most 7d; empty means 1h.
-	DecideWithin notation.Duration `cbor:"22,keyasint,omitempty" json:"decide_within,omitzero" title:"Decide within"`
+	DecideWithin notation.Duration `cbor:"22,keyasint,omitempty" json:"decide_within,omitzero" title:"Decide within" merge:"merged" impact:"unknown"`
 
 	// How long an approval stays valid; empty means 15m.
-	UseWithin notation.Duration `cbor:"23,keyasint,omitempty" json:"use_within,omitzero" title:"Use within"`
+	UseWithin notation.Duration `cbor:"23,keyasint,omitempty" json:"use_within,omitzero" title:"Use within" merge:"merged" impact:"unknown"`
 
 	// Receives each approval request.
-	Notify string `cbor:"24,keyasint,omitempty" json:"notify,omitempty" title:"Notification URL"`
+	Notify string `cbor:"24,keyasint,omitempty" json:"notify,omitempty" title:"Notification URL" merge:"reported" impact:"unknown"`
 
 	// Empty means webhook.
-	NotifyFormat string `cbor:"25,keyasint,omitempty" json:"notify_format,omitempty" title:"Notification format" enum:"webhook,slack,teams"`
+	NotifyFormat string `cbor:"25,keyasint,omitempty" json:"notify_format,omitempty" title:"Notification format" enum:"webhook,slack,teams" merge:"reported" impact:"unknown"`
 
 	// Signs a webhook notification, or holds the URL for Slack or Teams.
-	NotifyCredential string `cbor:"26,keyasint,omitempty" json:"notify_credential,omitempty" title:"Notification credential"`
+	NotifyCredential string `cbor:"26,keyasint,omitempty" json:"notify_credential,omitempty" title:"Notification credential" merge:"reported" impact:"unknown"`
 
 	// Send the arguments of the call in notifications.
-	NotifyArguments bool `cbor:"27,keyasint,omitempty" json:"notify_arguments,omitempty" title:"Include arguments"`
+	NotifyArguments bool `cbor:"27,keyasint,omitempty" json:"notify_arguments,omitempty" title:"Include arguments" merge:"merged" impact:"unknown"`
 
 	// The credential that holds the URL, if the URL contains a secret.
-	NotifyURLCredential string `cbor:"28,keyasint,omitempty" json:"notify_url_credential,omitempty" since:"4" title:"Secret notification URL"`
+	NotifyURLCredential string `cbor:"28,keyasint,omitempty" json:"notify_url_credential,omitempty" since:"4" title:"Secret notification URL" merge:"reported" impact:"unknown"`
 
 	// Send AuthZEN subject IDs as ISSUER#USER.
-	QualifiedIDs bool `cbor:"29,keyasint,omitempty" json:"qualified_ids,omitempty" since:"4" title:"Qualify subject IDs"`
+	QualifiedIDs bool `cbor:"29,keyasint,omitempty" json:"qualified_ids,omitempty" since:"4" title:"Qualify subject IDs" merge:"merged" impact:"unknown"`
 }
 
 // Detects reports whether the check of g uses detectors or regular expressions.

@@ -11,16 +11,16 @@ const MaxHidingRules = 1000
 // HiddenTools specifies the tools that clients can neither list nor call on any endpoint.
 type HiddenTools struct {
 	// Rules are in creation order. The last rule that matches a tool applies.
-	Rules    []HidingRule `cbor:"1,keyasint,omitempty"`
-	Revision uint64       `cbor:"2,keyasint,omitempty"` // set when applied
+	Rules    []HidingRule `cbor:"1,keyasint,omitempty" merge:"merged"`
+	Revision uint64       `cbor:"2,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // A HidingRule hides tools, or unhides tools that an earlier rule hides.
 type HidingRule struct {
-	Of    string    `cbor:"1,keyasint"` // a tool Pattern
-	Shown bool      `cbor:"2,keyasint,omitempty"`
-	By    Principal `cbor:"3,keyasint"`           // the rule's creator; set when applied
-	At    LogTime   `cbor:"4,keyasint,omitempty"` // set when applied
+	Of    string    `cbor:"1,keyasint" merge:"merged"` // a tool Pattern
+	Shown bool      `cbor:"2,keyasint,omitempty" merge:"merged"`
+	By    Principal `cbor:"3,keyasint" merge:"rewound"`           // the rule's creator; set when applied
+	At    LogTime   `cbor:"4,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // RestoreActor is the creator of a rule with which a restore hides a REST operation that has two versions.

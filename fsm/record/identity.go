@@ -55,8 +55,8 @@ func (id *ID) UnmarshalCBOR(data []byte) error { return DecodeFixed(id[:], data)
 // number and a random salt, so that two recoveries of the same cluster never share a timeline. Its
 // text form is "number-salt", as in "2-5f3a90c1".
 type Timeline struct {
-	Number uint32 `cbor:"1,keyasint"`
-	Salt   uint32 `cbor:"2,keyasint"`
+	Number uint32 `cbor:"1,keyasint" merge:"merged"`
+	Salt   uint32 `cbor:"2,keyasint" merge:"merged"`
 }
 
 // IsZero reports whether t is unset.
@@ -130,8 +130,8 @@ func (d *Digest) UnmarshalCBOR(data []byte) error { return DecodeFixed(d[:], dat
 // A Principal is an authenticated caller. The zero value has no meaning: an empty issuer or subject
 // is always invalid.
 type Principal struct {
-	Issuer  string `cbor:"1,keyasint" json:"issuer"`
-	Subject string `cbor:"2,keyasint" json:"subject"`
+	Issuer  string `cbor:"1,keyasint" json:"issuer" merge:"merged"`
+	Subject string `cbor:"2,keyasint" json:"subject" merge:"merged"`
 }
 
 // NodeIssuer is the issuer for actions that the cluster performs itself. No token is ever issued

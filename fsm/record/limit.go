@@ -37,20 +37,20 @@ var limitPer = []string{PerUser, PerClient, PerTool, PerServer}
 // A Limit is a rate limit or quota on calls. A call counts against every matching limit. If any
 // limit rejects the call, it counts against none.
 type Limit struct {
-	Name      string   `cbor:"1,keyasint"`
-	Window    uint64   `cbor:"2,keyasint"`           // in ms
-	Limit     uint64   `cbor:"3,keyasint,omitempty"` // calls per window; 0 rejects all calls
-	Burst     uint64   `cbor:"4,keyasint,omitempty"` // token_bucket capacity; 0 means Limit
-	Algorithm string   `cbor:"5,keyasint"`
-	Per       []string `cbor:"6,keyasint,omitempty"`  // count each combination of these separately; empty means one counter
-	Subjects  []string `cbor:"7,keyasint,omitempty"`  // subjects that it applies to; empty means all
-	Resources []string `cbor:"8,keyasint,omitempty"`  // resources that it applies to; empty means all
-	Refuse    bool     `cbor:"9,keyasint,omitempty"`  // without a leader, a node admits nothing instead of its share
-	Wait      uint64   `cbor:"13,keyasint,omitempty"` // in ms; how long a call can wait for quota before it is rejected
+	Name      string   `cbor:"1,keyasint" merge:"rewound"`
+	Window    uint64   `cbor:"2,keyasint" merge:"merged"`           // in ms
+	Limit     uint64   `cbor:"3,keyasint,omitempty" merge:"merged"` // calls per window; 0 rejects all calls
+	Burst     uint64   `cbor:"4,keyasint,omitempty" merge:"merged"` // token_bucket capacity; 0 means Limit
+	Algorithm string   `cbor:"5,keyasint" merge:"merged"`
+	Per       []string `cbor:"6,keyasint,omitempty" merge:"merged"`  // count each combination of these separately; empty means one counter
+	Subjects  []string `cbor:"7,keyasint,omitempty" merge:"merged"`  // subjects that it applies to; empty means all
+	Resources []string `cbor:"8,keyasint,omitempty" merge:"merged"`  // resources that it applies to; empty means all
+	Refuse    bool     `cbor:"9,keyasint,omitempty" merge:"merged"`  // without a leader, a node admits nothing instead of its share
+	Wait      uint64   `cbor:"13,keyasint,omitempty" merge:"merged"` // in ms; how long a call can wait for quota before it is rejected
 
-	Created  LogTime `cbor:"10,keyasint,omitempty"` // set when applied
-	Updated  LogTime `cbor:"11,keyasint,omitempty"` // set when applied
-	Revision uint64  `cbor:"12,keyasint,omitempty"` // set when applied
+	Created  LogTime `cbor:"10,keyasint,omitempty" merge:"rewound"` // set when applied
+	Updated  LogTime `cbor:"11,keyasint,omitempty" merge:"rewound"` // set when applied
+	Revision uint64  `cbor:"12,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // IsQuota reports whether usage of l is persisted across a restart of all nodes.
@@ -106,10 +106,10 @@ func ValidLimitName(name string) error { return validName("limit", name) }
 
 // A Usage is the last persisted count for one window of a quota.
 type Usage struct {
-	Limit  string `cbor:"1,keyasint"`
-	Key    string `cbor:"2,keyasint,omitempty"` // identifies the combination of Per values; "" if there is one counter
-	Window uint64 `cbor:"3,keyasint"`           // window number, counted from the Unix epoch
-	Used   uint64 `cbor:"4,keyasint"`
+	Limit  string `cbor:"1,keyasint" merge:"merged"`
+	Key    string `cbor:"2,keyasint,omitempty" merge:"merged"` // identifies the combination of Per values; "" if there is one counter
+	Window uint64 `cbor:"3,keyasint" merge:"merged"`           // window number, counted from the Unix epoch
+	Used   uint64 `cbor:"4,keyasint" merge:"merged"`
 }
 
 // Validate reports every error in u.

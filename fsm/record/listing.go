@@ -40,31 +40,31 @@ const (
 // A Listing advertises a server. It allows nobody to use that server.
 type Listing struct {
 	// The name of an upstream or a virtual server, or * for all of a user's tools.
-	Server string `cbor:"1,keyasint,omitempty" json:"server,omitempty" title:"Server"`
+	Server string `cbor:"1,keyasint,omitempty" json:"server,omitempty" title:"Server" merge:"exclusive" impact:"known"`
 
 	// The name that users see; the default is the name of the listing.
-	Title string `cbor:"2,keyasint,omitempty" json:"title,omitempty" title:"Title"`
+	Title string `cbor:"2,keyasint,omitempty" json:"title,omitempty" title:"Title" merge:"rewound" impact:"known"`
 
 	// What the server is for, in at most 100 characters; required with a server.
-	Description string `cbor:"3,keyasint,omitempty" json:"description,omitempty" title:"Description"`
+	Description string `cbor:"3,keyasint,omitempty" json:"description,omitempty" title:"Description" merge:"rewound" impact:"known"`
 
 	// The team to ask, such as Finance <finance@example.org>; only the portal shows it.
-	Contact string `cbor:"4,keyasint,omitempty" json:"contact,omitempty" title:"Contact"`
+	Contact string `cbor:"4,keyasint,omitempty" json:"contact,omitempty" title:"Contact" merge:"rewound" impact:"known"`
 
 	// The HTTPS page that Request access opens; the default is the contact.
-	RequestURL string `cbor:"5,keyasint,omitempty" json:"request_url,omitempty" title:"Request URL"`
+	RequestURL string `cbor:"5,keyasint,omitempty" json:"request_url,omitempty" title:"Request URL" merge:"rewound" impact:"known"`
 
 	// Users or groups, such as group:corp#sales; empty means all authenticated users.
-	VisibleTo []string `cbor:"6,keyasint,omitempty" json:"visible_to,omitempty" title:"Visible to"`
+	VisibleTo []string `cbor:"6,keyasint,omitempty" json:"visible_to,omitempty" title:"Visible to" merge:"merged" impact:"known"`
 
 	// Serve the entry to callers without a token, which includes editors.
-	Public bool `cbor:"7,keyasint,omitempty" json:"public,omitempty" title:"Public"`
+	Public bool `cbor:"7,keyasint,omitempty" json:"public,omitempty" title:"Public" merge:"merged" impact:"known"`
 
 	// A deleted listing appears only to mirrors.
-	Status string `cbor:"8,keyasint,omitempty" json:"status,omitempty" title:"Status" default:"active" enum:"active,deprecated,deleted"`
+	Status string `cbor:"8,keyasint,omitempty" json:"status,omitempty" title:"Status" default:"active" enum:"active,deprecated,deleted" merge:"merged" impact:"known"`
 
 	// The content of a server.json file, instead of a server; it must not contain secrets.
-	Document ServerDocument `cbor:"9,keyasint,omitempty" json:"document,omitempty" title:"Document"`
+	Document ServerDocument `cbor:"9,keyasint,omitempty" json:"document,omitempty" title:"Document" merge:"exclusive" impact:"known"`
 }
 
 // Validate implements Spec. It does not check the members of Document, because replicas must agree

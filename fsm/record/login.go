@@ -23,26 +23,26 @@ const (
 // They are pinned when an administrator saves the credential. Nothing that a server sends later
 // changes them.
 type Login struct {
-	Personal bool     `cbor:"1,keyasint,omitempty"` // each user has a connection; otherwise all users share one
-	Origins  []string `cbor:"2,keyasint,omitempty"` // the only destinations of tokens; see Upstream.Origins
+	Personal bool     `cbor:"1,keyasint,omitempty" merge:"exclusive"` // each user has a connection; otherwise all users share one
+	Origins  []string `cbor:"2,keyasint,omitempty" merge:"exclusive"` // the only destinations of tokens; see Upstream.Origins
 
 	// These fields are set only for CredentialLogin. Credential.UsesIDJAG allows some of them.
-	Issuer       string   `cbor:"3,keyasint,omitempty"`
-	AuthorizeURL string   `cbor:"4,keyasint,omitempty"`
-	RevokeURL    string   `cbor:"5,keyasint,omitempty"`
-	RegisterURL  string   `cbor:"6,keyasint,omitempty"` // set if Registration is dynamic
-	RedirectURL  string   `cbor:"7,keyasint,omitempty"`
-	Registration string   `cbor:"8,keyasint,omitempty"`
-	AuthMethod   string   `cbor:"9,keyasint,omitempty"`  // token_endpoint_auth_method of RFC 7591
-	Params       []string `cbor:"10,keyasint,omitempty"` // more parameters of the authorization request, as NAME=VALUE
-	NamesIssuer  bool     `cbor:"11,keyasint,omitempty"` // authorization responses must have iss (RFC 9207)
-	Explicit     bool     `cbor:"15,keyasint,omitempty"` // an administrator gave the endpoints, so Issuer is optional
-	OmitResource bool     `cbor:"16,keyasint,omitempty"` // the provider rejects a resource indicator, so discovery must not set one
+	Issuer       string   `cbor:"3,keyasint,omitempty" merge:"exclusive"`
+	AuthorizeURL string   `cbor:"4,keyasint,omitempty" merge:"exclusive"`
+	RevokeURL    string   `cbor:"5,keyasint,omitempty" merge:"exclusive"`
+	RegisterURL  string   `cbor:"6,keyasint,omitempty" merge:"rewound"` // set if Registration is dynamic
+	RedirectURL  string   `cbor:"7,keyasint,omitempty" merge:"rewound"`
+	Registration string   `cbor:"8,keyasint,omitempty" merge:"rewound"`
+	AuthMethod   string   `cbor:"9,keyasint,omitempty" merge:"rewound"`    // token_endpoint_auth_method of RFC 7591
+	Params       []string `cbor:"10,keyasint,omitempty" merge:"exclusive"` // more parameters of the authorization request, as NAME=VALUE
+	NamesIssuer  bool     `cbor:"11,keyasint,omitempty" merge:"exclusive"` // authorization responses must have iss (RFC 9207)
+	Explicit     bool     `cbor:"15,keyasint,omitempty" merge:"exclusive"` // an administrator gave the endpoints, so Issuer is optional
+	OmitResource bool     `cbor:"16,keyasint,omitempty" merge:"exclusive"` // the provider rejects a resource indicator, so discovery must not set one
 
 	// These fields are set when a command is applied.
-	Generation     uint64    `cbor:"12,keyasint,omitempty"` // only connections of this generation are valid
-	Catalog        Principal `cbor:"13,keyasint,omitzero"`  // the user whose connection lists a personal upstream
-	ClientRejected LogTime   `cbor:"14,keyasint,omitempty"` // when the provider began to reject the client; 0 if it accepts it
+	Generation     uint64    `cbor:"12,keyasint,omitempty" merge:"merged"`  // only connections of this generation are valid
+	Catalog        Principal `cbor:"13,keyasint,omitzero" merge:"rewound"`  // the user whose connection lists a personal upstream
+	ClientRejected LogTime   `cbor:"14,keyasint,omitempty" merge:"rewound"` // when the provider began to reject the client; 0 if it accepts it
 }
 
 // IsZero reports whether no field of l is set.

@@ -70,12 +70,12 @@ func (k *Kind) ValidName(name string) error { return validName(k.Name, name) }
 
 // An Object is the stored form of a named Spec.
 type Object struct {
-	Kind     uint16  `cbor:"1,keyasint"`
-	Name     string  `cbor:"2,keyasint"`
-	Spec     []byte  `cbor:"3,keyasint"`           // encoded by Encode
-	Created  LogTime `cbor:"4,keyasint,omitempty"` // set when applied
-	Updated  LogTime `cbor:"5,keyasint,omitempty"` // set when applied
-	Revision uint64  `cbor:"6,keyasint,omitempty"` // set when applied
+	Kind     uint16  `cbor:"1,keyasint" merge:"rewound"`
+	Name     string  `cbor:"2,keyasint" merge:"rewound"`
+	Spec     []byte  `cbor:"3,keyasint" merge:"merged"`            // encoded by Encode
+	Created  LogTime `cbor:"4,keyasint,omitempty" merge:"rewound"` // set when applied
+	Updated  LogTime `cbor:"5,keyasint,omitempty" merge:"rewound"` // set when applied
+	Revision uint64  `cbor:"6,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // Decode returns the spec of o.

@@ -28,18 +28,18 @@ const (
 // A ToolOverride changes some tools of an upstream. All rules that select a tool apply, in any order.
 type ToolOverride struct {
 	// The server's own tool names; * matches any text, except with the hint read_only.
-	Tools []string `cbor:"1,keyasint,omitempty" json:"tools" title:"Tools" schema:"minItems=1"`
+	Tools []string `cbor:"1,keyasint,omitempty" json:"tools" title:"Tools" schema:"minItems=1" merge:"exclusive"`
 
 	// Tools that the rule does not apply to.
-	Except []string `cbor:"2,keyasint,omitempty" json:"except,omitempty" title:"Except"`
+	Except []string `cbor:"2,keyasint,omitempty" json:"except,omitempty" title:"Except" merge:"exclusive"`
 
 	// Values that the gateway inserts into every call; a tool without such an argument is withheld.
 	//
 	// They are JSON values, and are not secret.
-	Set map[string]JSONText `cbor:"3,keyasint,omitempty" json:"set,omitempty" title:"Fixed arguments"`
+	Set map[string]JSONText `cbor:"3,keyasint,omitempty" json:"set,omitempty" title:"Fixed arguments" merge:"exclusive"`
 
 	// Empty retains the server's annotations.
-	Hint string `cbor:"4,keyasint,omitempty" json:"hint,omitempty" title:"Hint" enum:"read_only,destructive"`
+	Hint string `cbor:"4,keyasint,omitempty" json:"hint,omitempty" title:"Hint" enum:"read_only,destructive" merge:"exclusive"`
 }
 
 // JSONText is a JSON value without white space. In JSON, it appears as that value.

@@ -23,20 +23,20 @@ const SeenKey = "seen"
 // A Review records which of an upstream's definitions are approved or rejected. Definitions are
 // identified by hashes that the listing node computes; the state machine does not compare them.
 type Review struct {
-	Alias    string    `cbor:"1,keyasint"`
-	Seen     *Seen     `cbor:"2,keyasint,omitempty"` // baseline; nil if there is none, or if the next listing will set it
-	Approved [][]byte  `cbor:"3,keyasint,omitempty"` // approved in addition to Seen, so an upstream can revert; latest last
-	Rejected [][]byte  `cbor:"4,keyasint,omitempty"` // withheld regardless of the pin mode and Seen
-	By       Principal `cbor:"5,keyasint,omitzero"`  // last reviewer; set when applied
-	At       LogTime   `cbor:"6,keyasint,omitempty"` // set when applied
-	Revision uint64    `cbor:"7,keyasint,omitempty"` // set when applied
+	Alias    string    `cbor:"1,keyasint" merge:"rewound"`
+	Seen     *Seen     `cbor:"2,keyasint,omitempty" merge:"rewound"` // baseline; nil if there is none, or if the next listing will set it
+	Approved [][]byte  `cbor:"3,keyasint,omitempty" merge:"rewound"` // approved in addition to Seen, so an upstream can revert; latest last
+	Rejected [][]byte  `cbor:"4,keyasint,omitempty" merge:"merged"`  // withheld regardless of the pin mode and Seen
+	By       Principal `cbor:"5,keyasint,omitzero" merge:"rewound"`  // last reviewer; set when applied
+	At       LogTime   `cbor:"6,keyasint,omitempty" merge:"rewound"` // set when applied
+	Revision uint64    `cbor:"7,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // Seen identifies the listing pages that contain the approved definitions.
 type Seen struct {
-	Key        string `cbor:"1,keyasint,omitempty"` // listing key: "" or SeenKey
-	Generation uint64 `cbor:"2,keyasint,omitempty"` // 0 if there are no items
-	Pages      uint32 `cbor:"3,keyasint,omitempty"`
+	Key        string `cbor:"1,keyasint,omitempty" merge:"rewound"` // listing key: "" or SeenKey
+	Generation uint64 `cbor:"2,keyasint,omitempty" merge:"rewound"` // 0 if there are no items
+	Pages      uint32 `cbor:"3,keyasint,omitempty" merge:"rewound"`
 }
 
 // Validate reports every error in r.

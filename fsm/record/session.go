@@ -84,28 +84,28 @@ const (
 // A Session is the replicated record of a legacy-era MCP session. The node that opens the session
 // chooses its ID (see server/calls/session). The ID is visible ASCII and is opaque to this package.
 type Session struct {
-	ID           string            `cbor:"1,keyasint"` // 1 to MaxSessionID visible ASCII characters
-	Principal    Principal         `cbor:"2,keyasint"` // the user that it is permanently bound to
-	ClientID     string            `cbor:"3,keyasint,omitempty"`
-	State        SessionState      `cbor:"4,keyasint"`
-	Created      LogTime           `cbor:"5,keyasint,omitempty"` // set when applied
-	LastActive   LogTime           `cbor:"6,keyasint,omitempty"` // latest activity recorded in the log; never decreases
-	TTL          uint64            `cbor:"7,keyasint"`           // idle time in ms after which it may expire
-	Protocol     string            `cbor:"8,keyasint,omitempty"` // negotiated MCP protocol version
-	Capabilities []byte            `cbor:"9,keyasint,omitempty"` // the client's capabilities, as raw JSON
-	Metadata     map[string]string `cbor:"10,keyasint,omitempty"`
-	OwnerNode    string            `cbor:"11,keyasint,omitempty"` // node that handled initialize; calls and streams may be on any node
-	Transport    string            `cbor:"12,keyasint,omitempty"` // "streamable-http", or "shared" if it has no client (docs/adr/0016)
-	AuthMethod   string            `cbor:"13,keyasint,omitempty"` // "jwt", "token", "dev"
-	ByAdmin      bool              `cbor:"14,keyasint,omitempty"` // suspended by an administrator; activity does not resume it
-	Reason       string            `cbor:"15,keyasint,omitempty"` // why it is suspended, terminating or dead
-	Ended        LogTime           `cbor:"16,keyasint,omitempty"` // when it became dead
-	Revision     uint64            `cbor:"17,keyasint,omitempty"` // set when applied
-	Endpoint     string            `cbor:"18,keyasint,omitempty"` // alias of its single upstream; empty for the aggregate endpoint
-	ClientInfo   []byte            `cbor:"19,keyasint,omitempty"` // raw JSON; informational, never used for decisions
-	LogLevel     string            `cbor:"20,keyasint,omitempty"` // from logging/setLevel; empty if never set
-	Attachments  []Attachment      `cbor:"21,keyasint,omitempty"` // upstream session state, sorted by alias
-	Tasks        bool              `cbor:"22,keyasint,omitempty"` // the gateway offered tasks to its client
+	ID           string            `cbor:"1,keyasint" merge:"rewound"` // 1 to MaxSessionID visible ASCII characters
+	Principal    Principal         `cbor:"2,keyasint" merge:"rewound"` // the user that it is permanently bound to
+	ClientID     string            `cbor:"3,keyasint,omitempty" merge:"rewound"`
+	State        SessionState      `cbor:"4,keyasint" merge:"merged"`
+	Created      LogTime           `cbor:"5,keyasint,omitempty" merge:"rewound"` // set when applied
+	LastActive   LogTime           `cbor:"6,keyasint,omitempty" merge:"rewound"` // latest activity recorded in the log; never decreases
+	TTL          uint64            `cbor:"7,keyasint" merge:"rewound"`           // idle time in ms after which it may expire
+	Protocol     string            `cbor:"8,keyasint,omitempty" merge:"rewound"` // negotiated MCP protocol version
+	Capabilities []byte            `cbor:"9,keyasint,omitempty" merge:"rewound"` // the client's capabilities, as raw JSON
+	Metadata     map[string]string `cbor:"10,keyasint,omitempty" merge:"rewound"`
+	OwnerNode    string            `cbor:"11,keyasint,omitempty" merge:"rewound"` // node that handled initialize; calls and streams may be on any node
+	Transport    string            `cbor:"12,keyasint,omitempty" merge:"rewound"` // "streamable-http", or "shared" if it has no client (docs/adr/0016)
+	AuthMethod   string            `cbor:"13,keyasint,omitempty" merge:"rewound"` // "jwt", "token", "dev"
+	ByAdmin      bool              `cbor:"14,keyasint,omitempty" merge:"merged"`  // suspended by an administrator; activity does not resume it
+	Reason       string            `cbor:"15,keyasint,omitempty" merge:"merged"`  // why it is suspended, terminating or dead
+	Ended        LogTime           `cbor:"16,keyasint,omitempty" merge:"rewound"` // when it became dead
+	Revision     uint64            `cbor:"17,keyasint,omitempty" merge:"rewound"` // set when applied
+	Endpoint     string            `cbor:"18,keyasint,omitempty" merge:"rewound"` // alias of its single upstream; empty for the aggregate endpoint
+	ClientInfo   []byte            `cbor:"19,keyasint,omitempty" merge:"rewound"` // raw JSON; informational, never used for decisions
+	LogLevel     string            `cbor:"20,keyasint,omitempty" merge:"rewound"` // from logging/setLevel; empty if never set
+	Attachments  []Attachment      `cbor:"21,keyasint,omitempty" merge:"rewound"` // upstream session state, sorted by alias
+	Tasks        bool              `cbor:"22,keyasint,omitempty" merge:"rewound"` // the gateway offered tasks to its client
 }
 
 // Expires returns the earliest time at which s can expire without further activity: LastActive +
@@ -163,13 +163,13 @@ func (p *problems) sessionID(field, id string) {
 
 // SessionSettings holds the cluster-wide session settings, which are changed by a command.
 type SessionSettings struct {
-	TTL             uint64 `cbor:"1,keyasint"` // default session TTL, in ms
-	MaxTotal        uint64 `cbor:"2,keyasint"` // live sessions per scope
-	MaxPerPrincipal uint64 `cbor:"3,keyasint"` // live sessions per principal
-	CleanupInterval uint64 `cbor:"4,keyasint"` // ms between the leader's expiry passes
-	TombstoneTTL    uint64 `cbor:"5,keyasint"` // ms for which a dead session is retained
+	TTL             uint64 `cbor:"1,keyasint" merge:"merged"`  // default session TTL, in ms
+	MaxTotal        uint64 `cbor:"2,keyasint" merge:"merged"`  // live sessions per scope
+	MaxPerPrincipal uint64 `cbor:"3,keyasint" merge:"merged"`  // live sessions per principal
+	CleanupInterval uint64 `cbor:"4,keyasint" merge:"rewound"` // ms between the leader's expiry passes
+	TombstoneTTL    uint64 `cbor:"5,keyasint" merge:"rewound"` // ms for which a dead session is retained
 
-	Backend Backend `cbor:"6,keyasint,omitempty"` // for new sessions; zero means replicated
+	Backend Backend `cbor:"6,keyasint,omitempty" merge:"rewound"` // for new sessions; zero means replicated
 }
 
 // SessionsPerPrincipal is the MaxPerPrincipal with which new clusters are seeded.

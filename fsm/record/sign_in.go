@@ -30,8 +30,8 @@ const (
 
 // A Profile holds the attributes that the identity provider reports for a user.
 type Profile struct {
-	Groups   []string `cbor:"1,keyasint,omitempty"` // sorted
-	Identity Identity `cbor:"2,keyasint,omitzero"`
+	Groups   []string `cbor:"1,keyasint,omitempty" merge:"rewound"` // sorted
+	Identity Identity `cbor:"2,keyasint,omitzero" merge:"rewound"`
 }
 
 // Validate reports every error in f. A nil Profile is valid.

@@ -20,13 +20,13 @@ const (
 // A Source is a server that implements the MCP Registry API v0.1.
 type Source struct {
 	// The base URL of a registry with the MCP Registry API v0.1.
-	URL string `cbor:"1,keyasint,omitempty" json:"url,omitempty" title:"URL"`
+	URL string `cbor:"1,keyasint,omitempty" json:"url,omitempty" title:"URL" merge:"exclusive" impact:"known"`
 
 	// The name of a stored credential to send to the registry.
-	Credential string `cbor:"2,keyasint,omitempty" json:"credential,omitempty" title:"Credential"`
+	Credential string `cbor:"2,keyasint,omitempty" json:"credential,omitempty" title:"Credential" merge:"exclusive" impact:"known"`
 
 	// Send no requests. To disable the predefined source, use the name official.
-	Disabled bool `cbor:"3,keyasint,omitempty" json:"disabled,omitempty" title:"Disabled"`
+	Disabled bool `cbor:"3,keyasint,omitempty" json:"disabled,omitempty" title:"Disabled" merge:"merged" impact:"known"`
 }
 
 // Validate implements Spec.

@@ -7,8 +7,8 @@ const MaxCallerTaints = 8
 
 // A TaintKey identifies the callers that share taints.
 type TaintKey struct {
-	User   Principal `cbor:"1,keyasint"`
-	Client string    `cbor:"2,keyasint,omitempty"` // OAuth client; "" if the token names none
+	User   Principal `cbor:"1,keyasint" merge:"merged"`
+	Client string    `cbor:"2,keyasint,omitempty" merge:"merged"` // OAuth client; "" if the token names none
 }
 
 // Encode returns k as a string that sorts by user, then by client.
@@ -27,14 +27,14 @@ func ValidTaintName(name string) error { return validName("taint", name) }
 
 // A Taint records that a caller has received content from the scope of a guardrail.
 type Taint struct {
-	Name    string  `cbor:"1,keyasint"`
-	Expires LogTime `cbor:"2,keyasint"`
+	Name    string  `cbor:"1,keyasint" merge:"merged"`
+	Expires LogTime `cbor:"2,keyasint" merge:"merged"`
 }
 
 // Taints holds the taints of one caller. The record exists only while the list is not empty.
 type Taints struct {
-	Key  TaintKey `cbor:"1,keyasint"`
-	List []Taint  `cbor:"2,keyasint"`
+	Key  TaintKey `cbor:"1,keyasint" merge:"merged"`
+	List []Taint  `cbor:"2,keyasint" merge:"merged"`
 }
 
 // Live returns the taints that have not expired.

@@ -89,8 +89,8 @@ const (
 // A TaskOwner is the process that waits for the upstream's response to a task. A task has no owner
 // while it waits for a person or for its next poll, and after it has ended.
 type TaskOwner struct {
-	Node    string `cbor:"1,keyasint,omitempty"`
-	Process ID     `cbor:"2,keyasint,omitzero"`
+	Node    string `cbor:"1,keyasint,omitempty" merge:"merged"`
+	Process ID     `cbor:"2,keyasint,omitzero" merge:"merged"`
 }
 
 // IsZero reports whether o stands for no owner.
@@ -110,34 +110,34 @@ func (o TaskOwner) Validate() error {
 // A Task is a tool call whose client polls for the result. Its request and its result are stored as
 // TaskPages.
 type Task struct {
-	ID        TaskID    `cbor:"1,keyasint"`
-	Principal Principal `cbor:"2,keyasint"`
-	Endpoint  string    `cbor:"3,keyasint,omitempty"` // where it was created; "" for the aggregate endpoint
-	Server    string    `cbor:"4,keyasint"`
-	Tool      string    `cbor:"5,keyasint"` // as the upstream names it
-	Retention uint64    `cbor:"6,keyasint"` // in ms after it has ended
+	ID        TaskID    `cbor:"1,keyasint" merge:"merged"`
+	Principal Principal `cbor:"2,keyasint" merge:"merged"`
+	Endpoint  string    `cbor:"3,keyasint,omitempty" merge:"merged"` // where it was created; "" for the aggregate endpoint
+	Server    string    `cbor:"4,keyasint" merge:"merged"`
+	Tool      string    `cbor:"5,keyasint" merge:"merged"` // as the upstream names it
+	Retention uint64    `cbor:"6,keyasint" merge:"merged"` // in ms after it has ended
 
-	Status    TaskStatus `cbor:"7,keyasint"`
-	Owner     TaskOwner  `cbor:"8,keyasint,omitzero"`
-	Resumable bool       `cbor:"9,keyasint,omitempty"`  // another process can continue it from State
-	State     []byte     `cbor:"10,keyasint,omitempty"` // sealed; see docs/format/tasks.md
+	Status    TaskStatus `cbor:"7,keyasint" merge:"merged"`
+	Owner     TaskOwner  `cbor:"8,keyasint,omitzero" merge:"merged"`
+	Resumable bool       `cbor:"9,keyasint,omitempty" merge:"merged"`  // another process can continue it from State
+	State     []byte     `cbor:"10,keyasint,omitempty" merge:"merged"` // sealed; see docs/format/tasks.md
 
 	// The other fields are set when applied.
-	Timeline  Timeline `cbor:"11,keyasint,omitzero"`
-	Created   LogTime  `cbor:"12,keyasint,omitempty"`
-	Updated   LogTime  `cbor:"13,keyasint,omitempty"`
-	Expires   LogTime  `cbor:"14,keyasint,omitempty"` // an active task fails then, and an ended task is removed
-	Revision  uint64   `cbor:"15,keyasint,omitempty"`
-	Staged    uint32   `cbor:"16,keyasint,omitempty"` // highest page number
-	Pages     uint32   `cbor:"17,keyasint,omitempty"` // the result is on pages 1 to Pages
-	Bytes     uint64   `cbor:"18,keyasint,omitempty"` // of all pages
-	ToolError bool     `cbor:"19,keyasint,omitempty"` // the result has isError
-	Reason    string   `cbor:"20,keyasint,omitempty"` // such as TaskNodeLost
-	Read      bool     `cbor:"21,keyasint,omitempty"` // a client has received the result
+	Timeline  Timeline `cbor:"11,keyasint,omitzero" merge:"merged"`
+	Created   LogTime  `cbor:"12,keyasint,omitempty" merge:"merged"`
+	Updated   LogTime  `cbor:"13,keyasint,omitempty" merge:"merged"`
+	Expires   LogTime  `cbor:"14,keyasint,omitempty" merge:"merged"` // an active task fails then, and an ended task is removed
+	Revision  uint64   `cbor:"15,keyasint,omitempty" merge:"merged"`
+	Staged    uint32   `cbor:"16,keyasint,omitempty" merge:"merged"` // highest page number
+	Pages     uint32   `cbor:"17,keyasint,omitempty" merge:"merged"` // the result is on pages 1 to Pages
+	Bytes     uint64   `cbor:"18,keyasint,omitempty" merge:"merged"` // of all pages
+	ToolError bool     `cbor:"19,keyasint,omitempty" merge:"merged"` // the result has isError
+	Reason    string   `cbor:"20,keyasint,omitempty" merge:"merged"` // such as TaskNodeLost
+	Read      bool     `cbor:"21,keyasint,omitempty" merge:"merged"` // a client has received the result
 
 	// Bindings are keyed hashes of a call under the guardrail action once. The task is then the claim of
 	// that call, and identical calls read its result.
-	Bindings []ID `cbor:"22,keyasint,omitempty"`
+	Bindings []ID `cbor:"22,keyasint,omitempty" merge:"merged"`
 }
 
 // A TaskBinding leads from a binding to the latest task that has it.

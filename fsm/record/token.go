@@ -14,38 +14,38 @@ const (
 // A Token is a named API token. Only its holder knows the secret; the state stores a keyed hash of
 // it.
 type Token struct {
-	Name      string    `cbor:"1,keyasint"` // [a-z0-9][a-z0-9-]*, part of the token's text
-	Hash      []byte    `cbor:"2,keyasint"` // HMAC of the secret, TokenHashBytes long
-	KeyID     uint32    `cbor:"3,keyasint"` // ID of the ring key that computed Hash
-	Principal Principal `cbor:"4,keyasint"` // identity of the holder
-	ClientID  string    `cbor:"5,keyasint,omitempty"`
-	Admin     bool      `cbor:"6,keyasint,omitempty"` // selects the default role; see Roles
-	Scopes    []string  `cbor:"7,keyasint,omitempty"`
-	Created   LogTime   `cbor:"8,keyasint,omitempty"`  // set when applied
-	Expires   LogTime   `cbor:"9,keyasint,omitempty"`  // 0 means never
-	Revision  uint64    `cbor:"10,keyasint,omitempty"` // set when applied
+	Name      string    `cbor:"1,keyasint" merge:"rewound"`   // [a-z0-9][a-z0-9-]*, part of the token's text
+	Hash      []byte    `cbor:"2,keyasint" merge:"exclusive"` // HMAC of the secret, TokenHashBytes long
+	KeyID     uint32    `cbor:"3,keyasint" merge:"exclusive"` // ID of the ring key that computed Hash
+	Principal Principal `cbor:"4,keyasint" merge:"exclusive"` // identity of the holder
+	ClientID  string    `cbor:"5,keyasint,omitempty" merge:"exclusive"`
+	Admin     bool      `cbor:"6,keyasint,omitempty" merge:"merged"` // selects the default role; see Roles
+	Scopes    []string  `cbor:"7,keyasint,omitempty" merge:"merged"`
+	Created   LogTime   `cbor:"8,keyasint,omitempty" merge:"rewound"`  // set when applied
+	Expires   LogTime   `cbor:"9,keyasint,omitempty" merge:"merged"`   // 0 means never
+	Revision  uint64    `cbor:"10,keyasint,omitempty" merge:"rewound"` // set when applied
 
 	// Roles defines all of the holder's permissions. If it is empty, the token has the admin role
 	// if Admin is set and the user role otherwise.
-	Roles []HeldRole `cbor:"11,keyasint,omitempty"`
+	Roles []HeldRole `cbor:"11,keyasint,omitempty" merge:"merged"`
 
-	Sessions Backend `cbor:"12,keyasint,omitempty"` // backend for the sessions that it opens; zero uses the session settings
+	Sessions Backend `cbor:"12,keyasint,omitempty" merge:"rewound"` // backend for the sessions that it opens; zero uses the session settings
 
 	// Creators lists the user who created the token and, if that user presented an API token, the
 	// creators of that token. Blocking any of them disables the token. Empty means unknown.
-	Creators []Principal `cbor:"13,keyasint,omitempty"`
+	Creators []Principal `cbor:"13,keyasint,omitempty" merge:"exclusive"`
 
 	// Declared is set if a file supplied Hash. Hash is then the SHA-256 of the token's whole text,
 	// and KeyID is 0.
-	Declared bool `cbor:"14,keyasint,omitempty"`
+	Declared bool `cbor:"14,keyasint,omitempty" merge:"exclusive"`
 
 	// Limited is set if Principal is a user of an identity provider. The token then allows only what that
 	// user's grants also allow.
-	Limited bool `cbor:"15,keyasint,omitempty"`
+	Limited bool `cbor:"15,keyasint,omitempty" merge:"exclusive"`
 
 	// Owned is set if Principal is a user without an identity provider, and the token is how that user
 	// authenticates. The token then reaches the user's accounts, whoever created it.
-	Owned bool `cbor:"16,keyasint,omitempty"`
+	Owned bool `cbor:"16,keyasint,omitempty" merge:"exclusive"`
 }
 
 // Validate reports every error in t.
@@ -104,9 +104,9 @@ const MaxKeyRing = 16 << 10
 // A KeyRing holds the cluster's keys for IDs and sealed records. It is sealed under a root key,
 // which is stored outside the replicated state.
 type KeyRing struct {
-	Sealed   []byte  `cbor:"1,keyasint"`
-	Updated  LogTime `cbor:"2,keyasint,omitempty"` // set when applied
-	Revision uint64  `cbor:"3,keyasint,omitempty"` // set when applied
+	Sealed   []byte  `cbor:"1,keyasint" merge:"merged"`
+	Updated  LogTime `cbor:"2,keyasint,omitempty" merge:"rewound"` // set when applied
+	Revision uint64  `cbor:"3,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // Validate reports every error in r.

@@ -22,7 +22,9 @@ func (u *Upstream) Addresses() []UpstreamAddress {
 // A FieldClass is a set of classes of an upstream's fields.
 type FieldClass uint8
 
-// Each field of an Upstream has one class.
+// The class tag of each field of an Upstream names one class. Package is an address, because another version,
+// argument or variable can supply other code. ServerCA is a route, because another CA can let a host
+// impersonate the server.
 const (
 	ClassAddress     FieldClass = 1 << iota // a part of the addresses, or their order
 	ClassRoute                              // decides which hosts and paths an address can reach
@@ -32,30 +34,28 @@ const (
 	ClassBookkeeping                        // identifies the record or its version
 )
 
-func always(*Upstream) bool       { return true }
-func never(*Upstream) bool        { return false }
-func ifBalanced(u *Upstream) bool { return u.Balance != "" }
-func ifStdio(u *Upstream) bool    { return u.Transport == TransportStdio }
+// fieldClasses has the values of the class tag.
+var fieldClasses = map[string]FieldClass{
+	"address":     ClassAddress,
+	"route":       ClassRoute,
+	"identity":    ClassIdentity,
+	"restriction": ClassRestriction,
+	"tuning":      ClassTuning,
+	"bookkeeping": ClassBookkeeping,
+}
 
-// upstreamFields classifies every field of an Upstream.
-var upstreamFields = []struct {
-	class   FieldClass
-	inPlace func(*Upstream) bool // whether the fields can change while the upstream runs
-	names   []string
-}{
-	{ClassAddress, never, []string{"Transport", "HostHeader", "ServerName", "Command"}},
-	{ClassAddress, never, []string{"Package"}}, // another version, argument or variable can supply other code
-	{ClassAddress, ifBalanced, []string{"URL", "FallbackURLs", "SealedURLs"}},
-	{ClassRoute, never, []string{"Balance", "Operations", "ServerCA"}}, // another CA can let a host impersonate the server
-	{ClassIdentity, never, []string{"Credential", "ClientCredential", "HeaderCredential", "SecretRef"}},
-	{ClassRestriction, never, []string{"Disabled", "SessionMode", "Files", "RequireSandbox", "ForwardHeaders"}},
-	{ClassRestriction, always, []string{"Pin", "Cache", "WithholdIncompatible", "EventWebhooks", "Overrides"}},
-	{ClassTuning, never, []string{"IdentityHeader", "Plain", "ProtocolVersion"}},
-	{ClassTuning, ifBalanced, []string{"Weights"}},
-	{ClassTuning, ifStdio, []string{"HealthCheck", "Recovery"}},
-	{ClassTuning, always, []string{"RequestTimeout", "FailoverTimeout", "Pool", "MaxResult", "Metadata", "Origin", "OpenAPI"}},
-	{ClassBookkeeping, never, []string{"Alias", "Created", "RestartRequests", "Locks"}},
-	{ClassBookkeeping, always, []string{"Updated", "Revision"}},
+// changesInPlace reports whether a field can change while u runs, according to its inplace tag.
+func (u *Upstream) changesInPlace(field reflect.StructField) bool {
+	switch field.Tag.Get("inplace") {
+	case "always":
+		return true
+	case "balanced":
+		return u.Balance != ""
+	case "stdio":
+		return u.Transport == TransportStdio
+	default:
+		return false
+	}
 }
 
 // An UpstreamChange is the difference between two records of an upstream.
@@ -73,18 +73,23 @@ func (u *Upstream) Compare(next *Upstream) UpstreamChange {
 	before, after := u.Addresses(), next.Addresses()
 	c := UpstreamChange{Added: addressesNotIn(after, before), Removed: addressesNotIn(before, after)}
 	c.InPlace = len(c.Removed) < len(before)
-	differs := func(name string) bool {
-		a, b := reflect.ValueOf(u).Elem().FieldByName(name), reflect.ValueOf(next).Elem().FieldByName(name)
-		empty := (a.Kind() == reflect.Slice || a.Kind() == reflect.Map) && a.Len()+b.Len() == 0
-		return !empty && !reflect.DeepEqual(a.Interface(), b.Interface())
-	}
-	for _, fields := range upstreamFields {
-		if slices.ContainsFunc(fields.names, differs) {
-			c.Classes |= fields.class
-			c.InPlace = c.InPlace && fields.inPlace(u)
+	nextFields := reflect.ValueOf(next).Elem()
+	for field, value := range reflect.ValueOf(u).Elem().Fields() {
+		if sameStoredValue(value, nextFields.FieldByIndex(field.Index)) {
+			continue
 		}
+		c.Classes |= fieldClasses[field.Tag.Get("class")]
+		c.InPlace = c.InPlace && u.changesInPlace(field)
 	}
 	return c
+}
+
+func sameStoredValue(a, b reflect.Value) bool {
+	isCollection := a.Kind() == reflect.Slice || a.Kind() == reflect.Map
+	if isCollection && a.Len() == 0 && b.Len() == 0 {
+		return true
+	}
+	return reflect.DeepEqual(a.Interface(), b.Interface())
 }
 
 func addressesNotIn(list, other []UpstreamAddress) []UpstreamAddress {

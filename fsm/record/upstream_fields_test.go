@@ -8,15 +8,12 @@ import (
 )
 
 func TestEveryUpstreamFieldHasOneClass(t *testing.T) {
-	rows := make(map[string]int)
-	for _, fields := range upstreamFields {
-		for _, name := range fields.names {
-			rows[name]++
-		}
-	}
 	for field := range reflect.TypeFor[Upstream]().Fields() {
-		if rows[field.Name] != 1 {
-			t.Errorf("upstreamFields lists %s %d times, want once", field.Name, rows[field.Name])
+		if fieldClasses[field.Tag.Get("class")] == 0 {
+			t.Errorf("Upstream.%s has no valid class tag; give it a key of fieldClasses", field.Name)
+		}
+		if inPlace := field.Tag.Get("inplace"); !slices.Contains([]string{"", "always", "balanced", "stdio"}, inPlace) {
+			t.Errorf("Upstream.%s has the inplace tag %q; use always, balanced or stdio, or omit the tag", field.Name, inPlace)
 		}
 	}
 }

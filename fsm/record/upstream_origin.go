@@ -12,26 +12,26 @@ const MaxEntryText = 255
 // calls, and holds no secrets.
 type UpstreamOrigin struct {
 	// The source that is checked for updates; empty for a file.
-	Source string `cbor:"1,keyasint,omitempty" json:"source,omitempty" title:"Source"`
+	Source string `cbor:"1,keyasint,omitempty" json:"source,omitempty" title:"Source" merge:"rewound"`
 
 	// The full name, such as com.example/tracker.
-	Name string `cbor:"2,keyasint" json:"name" title:"Entry" schema:"optional"`
+	Name string `cbor:"2,keyasint" json:"name" title:"Entry" schema:"optional" merge:"rewound"`
 
 	// The pinned version of the entry.
-	Version string `cbor:"3,keyasint" json:"version" title:"Version" schema:"optional"`
+	Version string `cbor:"3,keyasint" json:"version" title:"Version" schema:"optional" merge:"rewound"`
 
 	// Detects a change to the remotes or packages of that version.
-	Digest string `cbor:"4,keyasint,omitempty" json:"digest,omitempty" title:"Digest"`
+	Digest string `cbor:"4,keyasint,omitempty" json:"digest,omitempty" title:"Digest" merge:"rewound"`
 
 	// The remote or package that an upgrade prefers.
 	//
 	// The type and target, such as `npm:tracker-mcp`.
-	Variant string `cbor:"5,keyasint,omitempty" json:"variant,omitempty" title:"Variant"`
+	Variant string `cbor:"5,keyasint,omitempty" json:"variant,omitempty" title:"Variant" merge:"rewound"`
 
 	// The public values that an upgrade reuses.
 	//
 	// Responses can replace a value with `(hidden)`. In a request, `(hidden)` retains the stored value.
-	Inputs map[string]string `cbor:"6,keyasint,omitempty" json:"inputs,omitempty" title:"Inputs"`
+	Inputs map[string]string `cbor:"6,keyasint,omitempty" json:"inputs,omitempty" title:"Inputs" merge:"rewound"`
 }
 
 // Pinned returns a string that identifies the content of the entry.

@@ -27,11 +27,11 @@ var (
 
 // A PackageSource is everything that determines the dependencies of a package.
 type PackageSource struct {
-	Name       string   `cbor:"1,keyasint"`           // see ParsePackage
-	Extras     []string `cbor:"2,keyasint,omitempty"` // this field and the next three apply to PyPI
-	With       []string `cbor:"3,keyasint,omitempty"` // further requirements
-	Python     string   `cbor:"4,keyasint,omitempty"` // a minor version; "" means the default of the trial's node
-	Prerelease string   `cbor:"5,keyasint,omitempty"` // as in uv
+	Name       string   `cbor:"1,keyasint" merge:"exclusive"`           // see ParsePackage
+	Extras     []string `cbor:"2,keyasint,omitempty" merge:"exclusive"` // this field and the next three apply to PyPI
+	With       []string `cbor:"3,keyasint,omitempty" merge:"exclusive"` // further requirements
+	Python     string   `cbor:"4,keyasint,omitempty" merge:"exclusive"` // a minor version; "" means the default of the trial's node
+	Prerelease string   `cbor:"5,keyasint,omitempty" merge:"exclusive"` // as in uv
 }
 
 // Parsed returns the name of s, or the zero value if s is invalid.
@@ -49,19 +49,19 @@ func (s *PackageSource) Equal(other *PackageSource) bool {
 // A Package is a stdio server that nodes install from npm or PyPI. It has no secrets: Args and the values
 // of Env refer to the variables of a credential as ${NAME}.
 type Package struct {
-	Source      PackageSource     `cbor:"1,keyasint"`
-	Bin         string            `cbor:"2,keyasint,omitempty"` // "" means the package's default program
-	Args        []string          `cbor:"3,keyasint,omitempty"`
-	Env         map[string]string `cbor:"4,keyasint,omitempty"`
-	PersonalEnv string            `cbor:"5,keyasint,omitempty"` // the variable for each user's own API key
+	Source      PackageSource     `cbor:"1,keyasint" merge:"exclusive"`
+	Bin         string            `cbor:"2,keyasint,omitempty" merge:"exclusive"` // "" means the package's default program
+	Args        []string          `cbor:"3,keyasint,omitempty" merge:"exclusive"`
+	Env         map[string]string `cbor:"4,keyasint,omitempty" merge:"exclusive"`
+	PersonalEnv string            `cbor:"5,keyasint,omitempty" merge:"exclusive"` // the variable for each user's own API key
 }
 
 // A PackageLock identifies a LockFile, which is too large for the upstream's record.
 type PackageLock struct {
-	Source PackageSource `cbor:"1,keyasint"`
-	Python string        `cbor:"2,keyasint,omitempty"` // as in the LockFile
-	Digest string        `cbor:"3,keyasint"`           // SHA-256 of the encoded LockFile, in hex
-	Bytes  uint32        `cbor:"4,keyasint"`
+	Source PackageSource `cbor:"1,keyasint" merge:"rewound"`
+	Python string        `cbor:"2,keyasint,omitempty" merge:"rewound"` // as in the LockFile
+	Digest string        `cbor:"3,keyasint" merge:"rewound"`           // SHA-256 of the encoded LockFile, in hex
+	Bytes  uint32        `cbor:"4,keyasint" merge:"rewound"`
 }
 
 // A LockFile lists the exact dependencies of a package, with their hashes.

@@ -33,8 +33,8 @@ type Operation struct {
 
 // An OperationSet identifies the operations of an upstream, which are too large for its record.
 type OperationSet struct {
-	Digest string `cbor:"1,keyasint"` // SHA-256 of their encoding, in hex
-	Bytes  uint32 `cbor:"2,keyasint"` // size of their encoding
+	Digest string `cbor:"1,keyasint" merge:"merged"` // SHA-256 of their encoding, in hex
+	Bytes  uint32 `cbor:"2,keyasint" merge:"merged"` // size of their encoding
 }
 
 // OperationSetOf returns the identity of encoded operations, or the zero value if there are none.

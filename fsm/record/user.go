@@ -32,19 +32,19 @@ const (
 
 // An Identity holds the claims that describe a user to people. Any of them can be absent.
 type Identity struct {
-	Name     string      `cbor:"1,keyasint,omitempty"`
-	Username string      `cbor:"2,keyasint,omitempty"`
-	Email    string      `cbor:"3,keyasint,omitempty"` // see FoldASCII
-	Status   EmailStatus `cbor:"4,keyasint,omitempty"`
-	Issued   LogTime     `cbor:"5,keyasint,omitempty"` // of the token that last changed a claim
-	Account  Account     `cbor:"6,keyasint,omitzero"`  // of a token whose subject is an address; see User.Accounts
+	Name     string      `cbor:"1,keyasint,omitempty" merge:"merged"`
+	Username string      `cbor:"2,keyasint,omitempty" merge:"merged"`
+	Email    string      `cbor:"3,keyasint,omitempty" merge:"merged"` // see FoldASCII
+	Status   EmailStatus `cbor:"4,keyasint,omitempty" merge:"merged"`
+	Issued   LogTime     `cbor:"5,keyasint,omitempty" merge:"merged"` // of the token that last changed a claim
+	Account  Account     `cbor:"6,keyasint,omitzero" merge:"merged"`  // of a token whose subject is an address; see User.Accounts
 }
 
 // An Account identifies the provider's account behind a subject that can be reassigned. A provider
 // can give each client another sub.
 type Account struct {
-	Client Hash `cbor:"1,keyasint"`
-	Sub    Hash `cbor:"2,keyasint"`
+	Client Hash `cbor:"1,keyasint" merge:"merged"`
+	Sub    Hash `cbor:"2,keyasint" merge:"merged"`
 }
 
 // Undated is the Identity.Issued of a token without an iat claim. Such a token can have any age, so it
@@ -98,31 +98,31 @@ func AddressOf(issuer, email string) Hash { return sha256.Sum256([]byte(issuer +
 // record. Below cluster version 4, it exists only as long as the user's connection to the identity
 // provider, and has only its first three fields.
 type User struct {
-	Principal Principal `cbor:"1,keyasint"`
-	Profile   Profile   `cbor:"2,keyasint,omitzero"`  // only its groups, which authorize sign-ins
-	SignIns   []ID      `cbor:"3,keyasint,omitempty"` // that have not been ended, oldest first
+	Principal Principal `cbor:"1,keyasint" merge:"rewound"`
+	Profile   Profile   `cbor:"2,keyasint,omitzero" merge:"rewound"`  // only its groups, which authorize sign-ins
+	SignIns   []ID      `cbor:"3,keyasint,omitempty" merge:"rewound"` // that have not been ended, oldest first
 
-	Identity  Identity `cbor:"4,keyasint,omitzero"`
-	Addresses []Hash   `cbor:"5,keyasint,omitempty"` // that the user owns; see AddressOf
-	FirstSeen LogTime  `cbor:"6,keyasint,omitempty"` // 0 if only a cutoff created the record
+	Identity  Identity `cbor:"4,keyasint,omitzero" merge:"merged"`
+	Addresses []Hash   `cbor:"5,keyasint,omitempty" merge:"rewound"` // that the user owns; see AddressOf
+	FirstSeen LogTime  `cbor:"6,keyasint,omitempty" merge:"rewound"` // 0 if only a cutoff created the record
 
 	// Each of these times affects the credentials that were issued at or before it.
-	SignedOut LogTime `cbor:"7,keyasint,omitempty"`  // ends sign-ins and browser sessions
-	Revoked   LogTime `cbor:"8,keyasint,omitempty"`  // also ends the provider's JWTs, and API tokens
-	Rejected  LogTime `cbor:"9,keyasint,omitempty"`  // by the provider; stops API tokens, and withholds personal accounts
-	Erased    LogTime `cbor:"10,keyasint,omitempty"` // their claims are ignored
+	SignedOut LogTime `cbor:"7,keyasint,omitempty" merge:"rewound"` // ends sign-ins and browser sessions
+	Revoked   LogTime `cbor:"8,keyasint,omitempty" merge:"merged"`  // also ends the provider's JWTs, and API tokens
+	Rejected  LogTime `cbor:"9,keyasint,omitempty" merge:"merged"`  // by the provider; stops API tokens, and withholds personal accounts
+	Erased    LogTime `cbor:"10,keyasint,omitempty" merge:"merged"` // their claims are ignored
 
-	Accounts []Account `cbor:"11,keyasint,omitempty"` // the first account that each client presented
-	Released bool      `cbor:"12,keyasint,omitempty"` // an address was taken from the user, so undated tokens claim no address
+	Accounts []Account `cbor:"11,keyasint,omitempty" merge:"merged"` // the first account that each client presented
+	Released bool      `cbor:"12,keyasint,omitempty" merge:"merged"` // an address was taken from the user, so undated tokens claim no address
 
-	ErasedAddress Hash `cbor:"13,keyasint,omitzero"` // the verified address at the erasure, to detect the next rename
+	ErasedAddress Hash `cbor:"13,keyasint,omitzero" merge:"merged"` // the verified address at the erasure, to detect the next rename
 
 	// OtherSubjects identify the same person under earlier or later values of claims.subject. Only the SCIM
 	// directory follows them.
-	OtherSubjects []string `cbor:"14,keyasint,omitempty"`
+	OtherSubjects []string `cbor:"14,keyasint,omitempty" merge:"merged"`
 
 	// BrowserSignedOut ends the sessions of the console and the portal that began at or before it.
-	BrowserSignedOut LogTime `cbor:"15,keyasint,omitempty"`
+	BrowserSignedOut LogTime `cbor:"15,keyasint,omitempty" merge:"rewound"`
 }
 
 // HeldSince returns the time up to which the ID of u may have belonged to another person, or 0. The
@@ -224,20 +224,20 @@ type ClientName struct {
 
 // An Address records the owner of a verified email address.
 type Address struct {
-	Hash  Hash      `cbor:"1,keyasint"` // see AddressOf
-	Owner Principal `cbor:"2,keyasint"`
+	Hash  Hash      `cbor:"1,keyasint" merge:"merged"` // see AddressOf
+	Owner Principal `cbor:"2,keyasint" merge:"merged"`
 
-	Others  []Principal `cbor:"3,keyasint,omitempty"` // who have presented the address, oldest first
-	Renamed []Principal `cbor:"4,keyasint,omitempty"` // the Others who now have another address; the next new block removes them
+	Others  []Principal `cbor:"3,keyasint,omitempty" merge:"merged"` // who have presented the address, oldest first
+	Renamed []Principal `cbor:"4,keyasint,omitempty" merge:"merged"` // the Others who now have another address; the next new block removes them
 }
 
 // An IssuerHistory lists the IDs that nodes have configured under one issuer name, oldest first.
 type IssuerHistory struct {
-	Name string   `cbor:"1,keyasint"`
-	IDs  []string `cbor:"2,keyasint"`
+	Name string   `cbor:"1,keyasint" merge:"merged"`
+	IDs  []string `cbor:"2,keyasint" merge:"merged"`
 
-	Claims       []string `cbor:"3,keyasint,omitempty"` // that have identified its users, oldest first
-	ClaimChanged LogTime  `cbor:"4,keyasint,omitempty"` // when the last of several Claims was recorded
+	Claims       []string `cbor:"3,keyasint,omitempty" merge:"merged"` // that have identified its users, oldest first
+	ClaimChanged LogTime  `cbor:"4,keyasint,omitempty" merge:"merged"` // when the last of several Claims was recorded
 }
 
 // UnknownGroups is the entry with which a stored, sealed or forwarded list of groups states that it is

@@ -23,23 +23,23 @@ const (
 // A Virtual is a virtual MCP server composed of items from upstreams. Virtual servers and upstreams
 // share a namespace, because clients reach both at /servers/{name}/mcp.
 type Virtual struct {
-	Name         string        `cbor:"1,keyasint"`
-	Title        string        `cbor:"2,keyasint,omitempty"`
-	Instructions string        `cbor:"3,keyasint,omitempty"` // for models; "" uses the upstreams' instructions
-	Items        []VirtualItem `cbor:"4,keyasint,omitempty"` // names are assigned in this order
-	Created      LogTime       `cbor:"5,keyasint,omitempty"` // set when applied
-	Updated      LogTime       `cbor:"6,keyasint,omitempty"` // set when applied
-	Revision     uint64        `cbor:"7,keyasint,omitempty"` // set when applied
+	Name         string        `cbor:"1,keyasint" merge:"rewound"`
+	Title        string        `cbor:"2,keyasint,omitempty" merge:"rewound"`
+	Instructions string        `cbor:"3,keyasint,omitempty" merge:"rewound"` // for models; "" uses the upstreams' instructions
+	Items        []VirtualItem `cbor:"4,keyasint,omitempty" merge:"merged"`  // names are assigned in this order
+	Created      LogTime       `cbor:"5,keyasint,omitempty" merge:"rewound"` // set when applied
+	Updated      LogTime       `cbor:"6,keyasint,omitempty" merge:"rewound"` // set when applied
+	Revision     uint64        `cbor:"7,keyasint,omitempty" merge:"rewound"` // set when applied
 }
 
 // A VirtualItem adds the items that match a Pattern to a Virtual. Unset fields keep the upstream's
 // values.
 type VirtualItem struct {
-	Of          string `cbor:"1,keyasint"`           // a Pattern
-	As          string `cbor:"2,keyasint,omitempty"` // name of the tool or prompt in this server
-	Title       string `cbor:"3,keyasint,omitempty"`
-	Description string `cbor:"4,keyasint,omitempty"`
-	Pinned      bool   `cbor:"5,keyasint,omitempty"` // list the tool even where others are found only by search
+	Of          string `cbor:"1,keyasint" merge:"merged"`            // a Pattern
+	As          string `cbor:"2,keyasint,omitempty" merge:"rewound"` // name of the tool or prompt in this server
+	Title       string `cbor:"3,keyasint,omitempty" merge:"rewound"`
+	Description string `cbor:"4,keyasint,omitempty" merge:"rewound"`
+	Pinned      bool   `cbor:"5,keyasint,omitempty" merge:"rewound"` // list the tool even where others are found only by search
 }
 
 // Validate reports every error in v.

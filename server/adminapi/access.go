@@ -13,13 +13,13 @@ type AccessSettings struct {
 	// Whether to allow, record or deny MCP requests that no role allows.
 	//
 	// `open` skips the check.
-	Mode string `cbor:"10,keyasint" json:"mode" title:"Access mode" enum:"open,observe,enforce"`
+	Mode string `cbor:"10,keyasint" json:"mode" title:"Access mode" enum:"open,observe,enforce" impact:"known"`
 
 	// Report a denial as such; otherwise, the resource appears not to exist.
-	Disclose bool `cbor:"11,keyasint,omitempty" json:"disclose" title:"Disclose denials"`
+	Disclose bool `cbor:"11,keyasint,omitempty" json:"disclose" title:"Disclose denials" impact:"known"`
 
 	// A node denies MCP requests after this long without a leader; empty means 5 minutes.
-	MaxStaleness Duration `cbor:"12,keyasint,omitempty" json:"max_staleness,omitzero" title:"Maximum staleness"`
+	MaxStaleness Duration `cbor:"12,keyasint,omitempty" json:"max_staleness,omitzero" title:"Maximum staleness" impact:"unknown"`
 }
 
 // Access holds the access rules that the caller is allowed to see.
@@ -63,12 +63,12 @@ type Role struct {
 
 // A HeldRole is an assigned role, optionally restricted to some of its resources.
 type HeldRole struct {
-	Role string `cbor:"1,keyasint" json:"role" title:"Role"`
+	Role string `cbor:"1,keyasint" json:"role" title:"Role" impact:"known"`
 
 	// Limits the role to patterns such as server/crm or tool/crm/search_*; empty means no restriction.
 	//
 	// It can also have tool names at /mcp, such as crm__search_*.
-	On []string `cbor:"2,keyasint,omitempty" json:"on,omitempty" title:"Resources" schema:"maxItems=16"`
+	On []string `cbor:"2,keyasint,omitempty" json:"on,omitempty" title:"Resources" schema:"maxItems=16" impact:"known"`
 }
 
 // A GrantSpec assigns a role to a subject. There is at most one grant per subject and role.
@@ -76,18 +76,18 @@ type GrantSpec struct {
 	// One of user:ISSUER#NAME, group:ISSUER#NAME, client:ISSUER#ID, issuer:ISSUER and anyone.
 	//
 	// ISSUER is a URL, or the issuer's name in the node's configuration.
-	Subject string `cbor:"10,keyasint" json:"subject" title:"Subject"`
+	Subject string `cbor:"10,keyasint" json:"subject" title:"Subject" impact:"known"`
 
 	HeldRole
 
 	// The grant applies only to tokens with all of these scopes; empty matches every token.
-	Scopes []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty" title:"Required scopes" schema:"maxItems=16"`
+	Scopes []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty" title:"Required scopes" schema:"maxItems=16" impact:"known"`
 
 	// Empty means that the grant is permanent.
-	Expires Time `cbor:"12,keyasint,omitempty" json:"expires,omitzero" title:"Expires"`
+	Expires Time `cbor:"12,keyasint,omitempty" json:"expires,omitzero" title:"Expires" impact:"unknown"`
 
 	// More access with the same role. Each part has its own resources, scopes and end.
-	Also []GrantPart `cbor:"13,keyasint,omitempty" json:"also,omitempty" since:"8" title:"Further parts" schema:"maxItems=63"`
+	Also []GrantPart `cbor:"13,keyasint,omitempty" json:"also,omitempty" since:"8" title:"Further parts" schema:"maxItems=63" impact:"unknown"`
 }
 
 // A GrantPart is a further part of a grant. It inherits no field from the first part.
@@ -126,12 +126,12 @@ type Grant struct {
 // A BlockSpec denies all access to a user or client, regardless of grants.
 type BlockSpec struct {
 	// One of user:ISSUER#NAME, client:ISSUER#ID and token/NAME.
-	Subject string `cbor:"1,keyasint" json:"subject" title:"Subject"`
+	Subject string `cbor:"1,keyasint" json:"subject" title:"Subject" impact:"known"`
 
-	Reason string `cbor:"2,keyasint,omitempty" json:"reason,omitempty" title:"Reason"`
+	Reason string `cbor:"2,keyasint,omitempty" json:"reason,omitempty" title:"Reason" impact:"known"`
 
 	// Empty means that the block lasts until it is removed.
-	Until Time `cbor:"3,keyasint,omitempty" json:"until,omitzero" title:"Expires"`
+	Until Time `cbor:"3,keyasint,omitempty" json:"until,omitzero" title:"Expires" impact:"known"`
 }
 
 // A Block is a stored block.

@@ -80,15 +80,15 @@ type UpstreamDocument struct {
 	UpstreamSpec
 
 	// The file from which mcpraft apply reads a URL that contains a key.
-	URLFile string `json:"url_file,omitempty" title:"URL file"`
+	URLFile string `json:"url_file,omitempty" title:"URL file" impact:"unknown"`
 
 	// The environment variable from which mcpraft apply reads a URL that contains a key.
-	URLEnv string `json:"url_env,omitempty" title:"URL variable"`
+	URLEnv string `json:"url_env,omitempty" title:"URL variable" impact:"unknown"`
 
 	// Clients cannot use a disabled server.
 	//
 	// It replaces the field of UpstreamSpec. If it is nil, an upstream that a command has disabled stays disabled.
-	Disabled *bool `json:"disabled,omitempty" title:"Disabled"`
+	Disabled *bool `json:"disabled,omitempty" title:"Disabled" impact:"known"`
 }
 
 // A CredentialDocument is the spec of a credential.
@@ -123,53 +123,53 @@ type TokenDocument struct {
 	// The hash that mcpraft token create --offline prints.
 	//
 	// It is TokenHashPrefix and the SHA-256 of the token's text, in hex.
-	Hash string `json:"hash,omitempty" title:"Token hash" schema:"writeOnly"`
+	Hash string `json:"hash,omitempty" title:"Token hash" schema:"writeOnly" impact:"known"`
 
 	// Use the secret that the cluster already stores.
-	KeepSecret bool `json:"keep_secret,omitempty" title:"Keep the stored secret"`
+	KeepSecret bool `json:"keep_secret,omitempty" title:"Keep the stored secret" impact:"known"`
 
 	// At most 366 days from now.
-	Expires Time `json:"expires,omitzero" title:"Expires"`
+	Expires Time `json:"expires,omitzero" title:"Expires" impact:"unknown"`
 
 	// The identity of the token's holder; empty means a user with the token's name.
 	//
 	// The issuer defaults to mcpraft in a cluster without an identity provider.
-	User *Principal `json:"user,omitempty" title:"User"`
+	User *Principal `json:"user,omitempty" title:"User" impact:"known"`
 
 	// The client that access rules and rate limits see.
-	ClientID string `json:"client_id,omitempty" title:"Client ID"`
+	ClientID string `json:"client_id,omitempty" title:"Client ID" impact:"unknown"`
 
 	// Allow full access, including the admin API.
-	Admin bool `json:"admin,omitempty" title:"Administrator"`
+	Admin bool `json:"admin,omitempty" title:"Administrator" impact:"known"`
 
 	// Up to 32 scopes, which grants can require.
-	Scopes []string `json:"scopes,omitempty" title:"Scopes"`
+	Scopes []string `json:"scopes,omitempty" title:"Scopes" impact:"unknown"`
 
 	// The token's only permissions, instead of administrator access.
-	Roles []HeldRole `json:"roles,omitempty" title:"Roles"`
+	Roles []HeldRole `json:"roles,omitempty" title:"Roles" impact:"known"`
 
 	// Empty means the cluster's session setting.
-	Sessions string `json:"sessions,omitempty" title:"Session storage" enum:"memory,node,replicated"`
+	Sessions string `json:"sessions,omitempty" title:"Session storage" enum:"memory,node,replicated" impact:"unknown"`
 }
 
 // A RoleDocument is a RoleSpec without its name.
 type RoleDocument struct {
-	Description string `json:"description,omitempty" title:"Description"`
+	Description string `json:"description,omitempty" title:"Description" impact:"known"`
 
 	// Names such as tools.call or upstreams.put, optionally with * at one end.
-	Permissions []string `json:"permissions" title:"Permissions"`
+	Permissions []string `json:"permissions" title:"Permissions" impact:"known"`
 
 	// Patterns such as server/crm or tool/crm/search_*; a leading ! makes an exception.
-	Resources []string `json:"resources" title:"Resources"`
+	Resources []string `json:"resources" title:"Resources" impact:"known"`
 
 	// A CEL expression; empty means that the role always applies.
-	When string `json:"when,omitempty" title:"Condition"`
+	When string `json:"when,omitempty" title:"Condition" impact:"known"`
 }
 
 // A HiddenToolsDocument is the spec of the hidden tools. The last rule that matches a tool applies.
 type HiddenToolsDocument struct {
 	// The last rule that matches a tool applies.
-	Rules []HidingRule `json:"rules" title:"Rules"`
+	Rules []HidingRule `json:"rules" title:"Rules" impact:"known"`
 }
 
 // A HidingRule hides tools, or shows tools that an earlier rule hides.

@@ -8,17 +8,17 @@ type VirtualSpec struct {
 	// The display name that clients see.
 	//
 	// At most 256 bytes.
-	Title string `cbor:"11,keyasint,omitempty" json:"title,omitempty" title:"Title"`
+	Title string `cbor:"11,keyasint,omitempty" json:"title,omitempty" title:"Title" impact:"known"`
 
 	// Text for models; empty means the instructions of the source servers.
 	//
 	// At most 8 KiB.
-	Instructions string `cbor:"12,keyasint,omitempty" json:"instructions,omitempty" title:"Instructions"`
+	Instructions string `cbor:"12,keyasint,omitempty" json:"instructions,omitempty" title:"Instructions" impact:"known"`
 
 	// The tools, prompts and resources to include.
 	//
 	// Names are assigned in this order.
-	Items []VirtualItem `cbor:"13,keyasint,omitempty" json:"items" title:"Items" schema:"maxItems=1000"`
+	Items []VirtualItem `cbor:"13,keyasint,omitempty" json:"items" title:"Items" schema:"maxItems=1000" impact:"known"`
 }
 
 // A VirtualItem selects one item, or all items that match a pattern, for a virtual server. Unset

@@ -4,29 +4,30 @@ import (
 	"bytes"
 	"encoding/json"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// evaluatedFields lists, by document kind, the fields whose effect on a recorded use Impact knows: it
-// decides the use with them, or they cannot stop a call. A change of any other field or kind is reported
-// as not evaluated.
-var evaluatedFields = map[string][]string{
-	record.KindUpstream:       {"disabled", "operations", "withhold_incompatible", "event_webhooks", "overrides", "cache", "metadata", "origin", "openapi"},
-	record.KindVirtual:        {"title", "instructions", "items"},
-	record.KindToken:          {"hash", "keep_secret", "user", "admin", "roles"},
-	record.KindAccess:         {"mode", "disclose"},
-	record.KindRole:           {"description", "permissions", "resources", "when"},
-	record.KindGrant:          {"subject", "role", "on", "scopes"},
-	record.KindBlock:          {"subject", "reason", "until"},
-	record.KindHiddenTools:    {"rules"},
-	record.GuardrailKind.Name: {"description"},
-	record.ListingKind.Name:   {"server", "title", "description", "contact", "request_url", "visible_to", "public", "status", "document"},
-	record.SourceKind.Name:    {"url", "credential", "disabled"},
-}
+// evaluatedFields returns, by document kind, the fields with the tag impact:"known". Impact knows their effect on
+// a recorded use: it decides the use with them, or they cannot stop a call. A change of any other field or kind
+// is reported as not evaluated.
+var evaluatedFields = sync.OnceValue(func() map[string][]string {
+	byKind := make(map[string][]string)
+	for _, k := range adminapi.DocumentKinds() {
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(k.New()).Elem()) {
+			if field.Tag.Get("impact") == "known" {
+				name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+				byKind[k.Name] = append(byKind[k.Name], name)
+			}
+		}
+	}
+	return byKind
+})
 
 // wholeKinds lists the kinds for which Impact also knows the effect of adding or removing an object,
 // whatever its fields are.
@@ -60,7 +61,7 @@ func (s *impactSearch) classify(changes []adminapi.PlannedChange) (notEvaluated 
 		}
 		switch id := (record.ObjectID{Kind: c.Kind, Name: c.Name}).String(); {
 		case len(fields) == 0:
-		case c.Kind == record.GuardrailKind.Name || evaluatedFields[c.Kind] == nil:
+		case c.Kind == record.GuardrailKind.Name || evaluatedFields()[c.Kind] == nil:
 			notEvaluated = append(notEvaluated, id)
 		default:
 			notEvaluated = append(notEvaluated, id+" ("+strings.Join(fields, ", ")+")")
@@ -77,7 +78,7 @@ func unevaluatedFields(c *adminapi.PlannedChange) (fields []string) {
 	before, after := membersOf(c.Before), membersOf(c.After)
 	for _, name := range changedFields(c) {
 		widens := name == "expires" && isExtended(before[name], after[name]) || name == "also" && onlyAdds(before[name], after[name])
-		if !slices.Contains(evaluatedFields[c.Kind], name) && !widens {
+		if !slices.Contains(evaluatedFields()[c.Kind], name) && !widens {
 			fields = append(fields, name)
 		}
 	}

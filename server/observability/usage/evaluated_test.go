@@ -9,11 +9,15 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-func TestEvaluatedFieldsExist(t *testing.T) {
+func TestEveryFieldOfAnEvaluatedKindDeclaresItsImpact(t *testing.T) {
 	for _, k := range adminapi.DocumentKinds() {
-		for _, name := range evaluatedFields[k.Name] {
-			if !slices.ContainsFunc(reflect.VisibleFields(reflect.TypeOf(k.New()).Elem()), func(f reflect.StructField) bool { return strings.Split(f.Tag.Get("json"), ",")[0] == name }) {
-				t.Errorf("%s has no field %s", k.Name, name)
+		if evaluatedFields()[k.Name] == nil {
+			continue
+		}
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(k.New()).Elem()) {
+			declared := slices.Contains([]string{"known", "unknown"}, field.Tag.Get("impact"))
+			if !declared && !field.Anonymous {
+				t.Errorf(`%s: tag %s with impact:"known" if Impact evaluates it or it cannot stop a call, and otherwise with impact:"unknown"`, k.Name, field.Name)
 			}
 		}
 	}
