@@ -37,6 +37,7 @@ func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
 		operation.On(adminapi.OpApply, h.apply).WithMaxBody(adminapi.MaxApplyBytes).Guarded(planned),
 		operation.On(adminapi.OpRevert, h.revert).Guarded(planned),
+		operation.On(adminapi.OpPreview, h.preview).WithMaxBody(adminapi.MaxApplyBytes),
 		operation.On(adminapi.OpExport, h.export),
 		operation.On(adminapi.OpOwners, h.owners),
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/consequences"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -32,7 +33,7 @@ func (p *applier) build() (err error) {
 	defer p.View.Close()
 	for _, step := range []func() error{p.loadOwners, p.declareRevert, p.decodeDocuments, p.planKinds, p.checkReferences, p.tryChangedVariables, p.checkReferrers, p.checkRevertedUpstreams, p.checkListings, p.planOwners, p.checkLockout} {
 		if err := step(); err != nil {
-			return err
+			return p.withPreventedLoss(err)
 		}
 	}
 	if len(p.Result.Changes) > adminapi.MaxApplyChanges {
@@ -48,7 +49,8 @@ func (p *applier) build() (err error) {
 	}
 	sum := sha256.Sum256(mac)
 	p.Result.Digest = hex.EncodeToString(sum[:16])
-	return nil
+	p.Result.Consequences, err = consequences.Of(p.Planner, false)
+	return err
 }
 
 func (p *applier) tryChangedVariables() error { return p.h.Upstreams.TryChangedVariables(p.Planner) }

@@ -323,8 +323,7 @@ type Tokens interface {
 // made the request. Otherwise an administrator could reach them by replacing the token's secret.
 // It does nothing if writing t at revision would fail.
 func (h *Handlers) disconnectHolder(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, t *record.Token) error {
-	isUser := t.Owned || t.Principal == record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}
-	if !isUser || t.Principal == c.Caller.Principal && !c.Caller.Delegated {
+	if !DisconnectsHolder(c, t) {
 		return nil
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)

@@ -89,3 +89,10 @@ func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *admin
 	t.Creators, err = h.creators(ctx, c)
 	return t, renewal, err
 }
+
+// DisconnectsHolder reports whether a new secret for t from this caller removes the accounts of the token's user.
+func DisconnectsHolder(c *operation.Call, t *record.Token) bool {
+	isUser := t.Owned || t.Principal == record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}
+	isCaller := t.Principal == c.Caller.Principal && !c.Caller.Delegated
+	return isUser && !isCaller
+}
