@@ -32,6 +32,9 @@ type Kind[T any] struct {
 	Sample string // record name in examples; default: "example"
 	Revoke bool   // use the verb "revoke" instead of "rm" and "remove"
 
+	RemoveOp    adminapi.Op // the operation of Remove, whose consequences rm prints
+	HasAccounts bool        // a removal can disconnect accounts, so rm asks in a terminal, and has --yes
+
 	ListHelp, ShowHelp, RemoveHelp Help
 }
 
@@ -112,12 +115,21 @@ func (k Kind[T]) RemoveCommand(a *App) *cobra.Command {
 		use, verb, past = "revoke NAME", "Revoke", "revoked"
 	}
 	var ifRevision uint64
+	var prompt Prompt
 	cmd := k.command(use, verb+" "+withArticle(k.Noun), k.RemoveHelp)
 	cmd.Args, cmd.ValidArgsFunction = cobra.ExactArgs(1), k.Completer(a)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		options := IdempotentWrite()
 		options.IfMatch = ifRevision
+		if k.HasAccounts {
+			prompt.Name = args[0]
+		}
 		return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
+			if k.RemoveOp != 0 {
+				if err := a.ReviewChange(ctx, c, adminapi.Removal(k.RemoveOp, args[0], options), prompt); err != nil {
+					return err
+				}
+			}
 			receipt, info, err := k.Remove(ctx, c, args[0], options)
 			if err != nil {
 				return err
@@ -127,6 +139,9 @@ func (k Kind[T]) RemoveCommand(a *App) *cobra.Command {
 		})
 	}
 	cmd.Flags().Uint64Var(&ifRevision, "if-revision", 0, strings.ToLower(verb)+" only if the "+k.Noun+" is at this `REVISION`")
+	if k.HasAccounts {
+		prompt.AddFlag(cmd)
+	}
 	return cmd
 }
 

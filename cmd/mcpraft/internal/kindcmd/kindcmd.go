@@ -28,6 +28,7 @@ func Kind(k *record.Kind) cli.Kind[adminapi.Object] {
 		Get: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.ReadOptions) (adminapi.Object, adminapi.Info, error) {
 			return c.Object(ctx, k, name, o)
 		},
+		RemoveOp: adminapi.OpsOf(k).Remove,
 		Remove: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.WriteOptions) (adminapi.Receipt, adminapi.Info, error) {
 			return c.RemoveObject(ctx, k, name, o)
 		},

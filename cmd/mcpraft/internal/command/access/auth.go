@@ -177,6 +177,12 @@ func changeRules(ctx context.Context, a *cli.App, c *adminapi.Client, to adminap
 	if r.IfMatch = ifRevision; to.DryRun {
 		r.IdempotencyKey = ""
 	}
+	// A dry run writes nothing, so it has no consequences of its own.
+	write := *r
+	write.DryRun = false
+	if err := a.ReviewChange(ctx, c, &write, cli.Prompt{}); err != nil {
+		return err
+	}
 	done, info, err := c.ChangeAccess(ctx, r)
 	if err != nil {
 		return err

@@ -175,6 +175,7 @@ var limitKind = cli.Kind[adminapi.Limit]{
 	Get: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.ReadOptions) (adminapi.Limit, adminapi.Info, error) {
 		return c.Limit(ctx, &adminapi.LimitRequest{ReadOptions: o, Name: name})
 	},
+	RemoveOp: adminapi.OpRemoveLimit,
 	Remove: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.WriteOptions) (adminapi.Receipt, adminapi.Info, error) {
 		return c.RemoveLimit(ctx, &adminapi.RemoveLimitRequest{WriteOptions: o, Name: name})
 	},

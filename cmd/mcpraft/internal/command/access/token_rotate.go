@@ -19,12 +19,16 @@ import (
 
 func newTokenRotateCommand(a *cli.App) *cobra.Command {
 	var expires time.Duration
+	var prompt cli.Prompt
 	cmd := &cobra.Command{
 		Use:   "rotate NAME",
 		Short: "Replace the secret of an API token and print it once",
 		Long: `Give an API token a new secret and print it. The old secret stops working immediately. The
 token retains its user, roles, other settings and expiration time; --expires renews it.
 If the CLI itself uses the token, the saved context is updated.
+
+If the token is how another user authenticates, the rotation disconnects that user's accounts.
+In a terminal, the command then asks for confirmation.
 
 The new token is written to a private file before the cluster is changed. If a later step
 fails, the file remains and the error names it.`,
@@ -41,11 +45,16 @@ fails, the file remains and the error names it.`,
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				r := &adminapi.RotateTokenRequest{Name: args[0], Secret: rand.Text(), TTL: adminapi.DurationOf(expires)}
+				prompt.Name = r.Name
+				if err := a.ReviewChange(ctx, c, r, prompt); err != nil {
+					return err
+				}
 				return rotateToken(ctx, a, c, target, r)
 			})
 		},
 	}
 	cli.DurationVar(cmd.Flags(), &expires, "expires", 0, "new lifetime from now, 1s to 366d (default: retain the expiration time)")
+	prompt.AddFlag(cmd)
 	return cmd
 }
 

@@ -16,7 +16,7 @@ import (
 func RevertCommand(a *cli.App) *cobra.Command {
 	var r adminapi.RevertRequest
 	var window time.Duration
-	var yes bool
+	var yes, confirmed bool
 	send := func(cmd *cobra.Command, dryRun bool) error {
 		return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 			r.DryRun = dryRun
@@ -27,8 +27,13 @@ func RevertCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if r.Plan = plan.Digest; plan.Impact != nil {
+			r.Plan = plan.Digest
+			if plan.Impact != nil {
 				a.LearnIssuerNames(ctx, c)
+			}
+			if confirmed {
+				// The user has just seen them.
+				plan.Consequences = nil
 			}
 			return (&result{plan, info.Index, info.Timeline}).show(a, dryRun)
 		})
@@ -43,7 +48,7 @@ Each step needs the same permissions as the equivalent command. The command fail
 changed again, belongs to files, or needs a secret or a value that the audit log lacks. It never
 restores a token or a connected account, and never ends an offboarding.
 
-In a terminal, the command shows the plan and asks for confirmation.`,
+In a terminal, the command shows the plan and its consequences, and asks for confirmation.`,
 		Example: `  mcpraft audit ls --changes --since 1h
   mcpraft audit revert s-17 --dry-run`,
 		Args: cobra.ExactArgs(1),
@@ -61,6 +66,7 @@ In a terminal, the command shows the plan and asks for confirmation.`,
 				if err := a.Confirm("make these changes", r.ID, false); err != nil {
 					return err
 				}
+				confirmed = true
 			}
 			return send(cmd, false)
 		},

@@ -68,6 +68,7 @@ func (r *result) show(a *cli.App, dryRun bool) error {
 		a.NoteCoverage(&r.Impact.Coverage)
 	}
 	if a.Flags.Output != cli.FormatJSON && a.Flags.Output != cli.FormatYAML {
+		a.ShowConsequences(r.Consequences)
 		for _, warning := range r.Warnings {
 			a.Note("warning: %s", warning)
 		}

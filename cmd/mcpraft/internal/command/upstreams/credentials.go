@@ -194,6 +194,8 @@ var credentialKind = cli.Kind[adminapi.Credential]{
 	Get: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.ReadOptions) (adminapi.Credential, adminapi.Info, error) {
 		return c.Credential(ctx, &adminapi.CredentialRequest{ReadOptions: o, Name: name})
 	},
+	RemoveOp:    adminapi.OpRemoveCredential,
+	HasAccounts: true,
 	Remove: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.WriteOptions) (adminapi.Receipt, adminapi.Info, error) {
 		return c.RemoveCredential(ctx, &adminapi.RemoveCredentialRequest{WriteOptions: o, Name: name})
 	},

@@ -303,12 +303,9 @@ rejected. To remove it from a client's configuration, run: mcpraft connect CLIEN
 			v, info, err := c.Virtual(ctx, &adminapi.VirtualRequest{ReadOptions: o, Name: name})
 			return v, info, orUpstream(ctx, c, name, err)
 		},
+		RemoveOp: adminapi.OpRemoveVirtual,
 		Remove: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.WriteOptions) (adminapi.Receipt, adminapi.Info, error) {
-			old, _, _ := c.Virtual(ctx, &adminapi.VirtualRequest{Name: name}) // the warnings are optional
 			receipt, info, err := c.RemoveVirtual(ctx, &adminapi.RemoveVirtualRequest{WriteOptions: o, Name: name})
-			if err == nil {
-				noteAll(a, old.Dependents.Warnings, old.Dependents.Removal)
-			}
 			return receipt, info, orUpstream(ctx, c, name, err)
 		},
 		Name:   cli.VirtualNames.Name,
