@@ -77,6 +77,7 @@ await tabTo(page.getByRole('link', { name: 'Grants' }), 'Shift+Tab');
 await keyboard.press('Enter');
 await press('button', 'Actions for finance as user');
 await press('button', 'Revoke');
+await dialog.getByRole('group', { name: 'Consequences' }).getByText('loses the role user').waitFor();
 await press('button', 'Revoke grant', dialog);
 await page.getByText('No grants yet').waitFor();
 assert.ok(!(await works(carol, 'wiki__read_1')));

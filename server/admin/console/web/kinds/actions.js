@@ -1,13 +1,14 @@
 // The actions that create, edit, export and remove objects, and the marks of objects that a file manages.
 import { html, useEffect } from '../lib/html.js';
 import { objectName } from '../lib/access.js';
-import { can, get } from '../lib/api.js';
-import { useData, useLoad } from '../lib/data.js';
+import { can } from '../lib/api.js';
+import { useData } from '../lib/data.js';
 import { issuers, plain, plural, principal, relative, sentence } from '../lib/format.js';
 import { store } from '../lib/store.js';
 import { toYAML } from '../lib/yaml.js';
 import { Badge, Banner, Code, download, Tag } from '../ui/basics.js';
-import { CloseButton, confirm, Dialog, openDialog, Warnings } from '../ui/dialog.js';
+import { sendChange } from '../ui/consequences.js';
+import { CloseButton, confirm, Dialog, openDialog } from '../ui/dialog.js';
 import { ErrorBanner, Loaded } from '../ui/page.js';
 
 /** @typedef {import('../ui/actions.js').Action} Action */
@@ -106,21 +107,21 @@ export const yamlAction = (kind, name) => ({ label: 'View YAML', icon: 'file', n
 /** exportAction shows the documents of one kind, or of all kinds. @param {string} [kind] @returns {Action} */
 export const exportAction = (kind) => ({ label: 'Export YAML', icon: 'file', needs: 'config.export', readOnly: true, run: () => openDialog(Export, { kind }) });
 
-/** Dependents shows the node's warnings about a server that is disabled or removed. @param {{route: string, removal?: boolean}} props */
-export function Dependents({ route, removal }) {
-	return html`<${Loaded} of=${useLoad(route, () => get(route))} what="what depends on the server" inCard>${({ dependents: d }) => html`<${Warnings} of=${[
-		...(d?.warnings ?? []), ...(removal ? [...(d?.removal ?? []), d?.accounts && 'its connected accounts stop working'] : []),
-	].map((text) => text && `${text}.`)} />`}<//>`;
-}
-
 /**
  * removeAction removes an object after the user has typed its name. A managed object has no such action.
- * @param {string} kind @param {string} name @param {Pick<import('../ui/dialog.js').Confirmation, 'text' | 'details' | 'command' | 'run'>} change
+ * @param {string} kind @param {string} name @param {{command: string, request: import('../ui/consequences.js').ChangeRequest, leave?: () => void}} change leave runs after the removal
  * @returns {Action | false}
  */
-export function removeAction(kind, name, change) {
+export function removeAction(kind, name, { command, request, leave }) {
 	const { noun, remove } = kinds[kind];
-	const run = () => confirm({ title: `Remove ${noun} ${name}?`, button: `Remove ${noun}`, danger: true, typeName: name, done: `${sentence(noun)} ${name} removed.`, ...change });
+	const run = () => confirm({
+		title: `Remove ${noun} ${name}?`, button: `Remove ${noun}`, danger: true, typeName: name, command, request, done: `${sentence(noun)} ${name} removed.`,
+		async run() {
+			const result = await sendChange(request);
+			leave?.();
+			return result;
+		},
+	});
 	return !ownerOf(kind, name) && { label: 'Remove', icon: 'trash', danger: true, needs: remove, run };
 }
 

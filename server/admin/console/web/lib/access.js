@@ -23,6 +23,9 @@ export async function getAccess(server) {
 /** changeAccess applies one atomic change. @param {API.AccessChange} body @param {number} [revision] of all rules */
 export const changeAccess = (body, revision) => call('POST', '/v1/access', { body, revision });
 
+/** accessRequest returns the request that makes one atomic change. @param {API.AccessChange} body */
+export const accessRequest = (body) => ({ method: 'POST', route: '/v1/access', body });
+
 /** objectName returns the name by which owners and forms identify a document's object. @param {string} kind @param {any} object a spec, with its name if it has one @returns {string} */
 export const objectName = (kind, object) => (kind === 'grant' ? `${object.role} to ${object.subject}` : kind === 'block' ? object.subject : object.name ?? '');
 
@@ -43,13 +46,16 @@ function grantOf({ subject, role }, parts) {
 	return { subject, role, ...first, also };
 }
 
+/** withoutPart returns the change that removes a part of a grant that has others. @param {GrantPart} g @returns {API.AccessChange} */
+export const withoutPart = (g) => ({ grants: [grantOf(g, partsOf(g.whole).filter(({ part }) => part !== g.part))] });
+
 /** removePart removes a part of a grant that has others, even if they share its resources. @param {GrantPart} g */
 export async function removePart(g) {
 	const all = await getAccess();
 	if (all.grants.find((other) => objectName('grant', other) === objectName('grant', g))?.revision !== g.revision) {
 		throw new APIError('the grant has changed since you opened the page', { code: 'precondition_failed' });
 	}
-	return changeAccess({ grants: [grantOf(g, partsOf(g.whole).filter(({ part }) => part !== g.part))] }, all.revision);
+	return changeAccess(withoutPart(g), all.revision);
 }
 
 /** somebody returns the caller of a check, or undefined for the signed-in user. @param {string} [subject] a person, a group or token/NAME @param {string} [group] @returns {API.Somebody | undefined} */

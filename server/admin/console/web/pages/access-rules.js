@@ -1,6 +1,6 @@
 // The lists of roles, grants and blocks.
 import { html, useMemo } from '../lib/html.js';
-import { accessModes, changeAccess, getAccess, objectName, partsOf, removePart } from '../lib/access.js';
+import { accessModes, accessRequest, getAccess, objectName, partsOf, removePart, withoutPart } from '../lib/access.js';
 import { useLoad } from '../lib/data.js';
 import { command, plain, principal, relative } from '../lib/format.js';
 import { coverageOf, describeSubject, shortSubject, subjectsText } from '../lib/names.js';
@@ -42,7 +42,7 @@ const states = [{ value: 'active', label: 'Active', has: (g) => !hasExpired(g.ex
 
 export const Roles = () => html`<${Rules} kind="role" label="Roles" command="mcpraft auth roles ls" empty=${html`<${Empty} icon="user" title="No roles">You are not allowed to see any role.<//>`}
 	actions=${(/** @type {API.Role} */ r) => (r.built_in ? [] : [editAction('role', r.name), removeAction('role', r.name, {
-		text: 'You can remove a role only if no grant or token has it.', command: command('mcpraft', 'auth', 'roles', 'rm', r.name), run: () => changeAccess({ remove: { roles: [r.name] } }),
+		command: command('mcpraft', 'auth', 'roles', 'rm', r.name), request: accessRequest({ remove: { roles: [r.name] } }),
 	})])}
 	columns=${[
 		{ title: 'Role', style: 'text', cell: (r) => html`<b>${r.name}</b> ${r.built_in && html`<${Tag}>Built-in<//>`}<small>${plain(r.description)}</small>` },
@@ -55,14 +55,12 @@ export function revokeAction(g, only) {
 	const resourcesOf = (/** @type {API.Grant} */ part) => part.on ?? ['*'];
 	const on = only ? [only] : g.whole.also && resourcesOf(g);
 	const overlaps = !only && on && partsOf(g.whole).some((other) => other.part !== g.part && resourcesOf(other).some((resource) => on.includes(resource)));
-	const loses = partsOf(g.whole).some((part) => !hasExpired(part.expires) && (!on || resourcesOf(part).some((resource) => on.includes(resource))));
 	return !ownerOf('grant', objectName('grant', g)) && { label: 'Revoke', icon: 'trash', danger: true, needs: 'access.change', run: () => confirm({
 		title: `Revoke role ${g.role}?`, button: 'Revoke grant', danger: true, done: 'Grant revoked.',
-		text: overlaps ? `Only this part is revoked. ${subjectsText([g.subject])} retains another part for the same resources.`
-			: !loses ? 'The grant has expired, so nobody loses access.'
-			: `${subjectsText([g.subject])} loses the role${on || g.on ? ` on ${coverageOf({ role: g.role, on: on ?? g.on })}` : ''} immediately.${g.whole.also ? ' Their other grants remain.' : ''}`,
+		text: `The grant is to ${subjectsText([g.subject])}${on || g.on ? `, on ${coverageOf({ role: g.role, on: on ?? g.on })}` : ''}.`,
 		command: overlaps ? undefined : on?.some(misread) ? noCommand : command('mcpraft', 'auth', 'revoke', g.role, shortSubject(g.subject), ...(on ?? []).flatMap((resource) => ['--on', resource])),
-		run: () => (overlaps ? removePart(g) : changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role, on }] } })),
+		request: accessRequest(overlaps ? withoutPart(g) : { remove: { grants: [{ subject: g.subject, role: g.role, on }] } }),
+		run: overlaps ? () => removePart(g) : undefined,
 	}) };
 }
 
@@ -81,8 +79,8 @@ export const Grants = () => html`<${Rules} kind="grant" label="Grants" command="
 
 /** @param {API.Block} b @returns {import('../ui/actions.js').Action | false} */
 const unblockAction = (b) => !ownerOf('block', b.subject) && { label: 'Unblock', icon: 'ok', needs: 'access.change', run: () => confirm({
-	title: `Unblock ${labelOf(b)}?`, text: 'Its roles apply again.', button: 'Unblock', done: 'Block removed.',
-	command: command('mcpraft', 'auth', 'unblock', b.subject), run: () => changeAccess({ remove: { blocks: [b.subject] } }),
+	title: `Unblock ${labelOf(b)}?`, button: 'Unblock', done: 'Block removed.',
+	command: command('mcpraft', 'auth', 'unblock', b.subject), request: accessRequest({ remove: { blocks: [b.subject] } }),
 }) };
 
 export const Blocks = () => html`<${Rules} kind="block" label="Blocks" command="mcpraft export" name=${labelOf} text=${(b) => `${subjectsText([b.subject])} ${b.subject}`}

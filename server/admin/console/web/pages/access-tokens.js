@@ -1,6 +1,6 @@
 // The list of API tokens.
 import { html } from '../lib/html.js';
-import { call, me, path } from '../lib/api.js';
+import { me, path } from '../lib/api.js';
 import { useAll } from '../lib/data.js';
 import { command, plain, principal, sentence } from '../lib/format.js';
 import { coverageOf } from '../lib/names.js';
@@ -8,6 +8,7 @@ import { createAction, editAction, ownerColumn, ownerOf } from '../kinds/actions
 import { Button } from '../ui/actions.js';
 import { Badge, Time } from '../ui/basics.js';
 import { NewToken } from '../ui/connect.js';
+import { sendChange } from '../ui/consequences.js';
 import { confirm, openDialog } from '../ui/dialog.js';
 import { Empty } from '../ui/page.js';
 import { List } from '../ui/table.js';
@@ -17,22 +18,31 @@ const warnBeforeMs = 7 * 86_400_000;
 /** newSecret returns 26 random base32 characters. The caller of a rotation generates the secret. */
 const newSecret = () => Array.from(crypto.getRandomValues(new Uint8Array(26)), (byte) => 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'[byte % 32]).join('');
 
-/** @param {API.Token} token @returns {(import('../ui/actions.js').Action | false)[]} */
-const actionsOf = ({ name, revision }) => [
-	ownerOf('token', name) ? editAction('token', name) : { ...editAction('token', name, 'Edit roles'), needs: 'tokens.put_roles' },
-	!ownerOf('token', name) && { label: 'Rotate', icon: 'key', needs: 'tokens.rotate', run: () => confirm({
-		title: `Rotate token ${name}?`, text: 'The current secret stops working immediately.', button: 'Rotate token', command: command('mcpraft', 'token', 'rotate', name), done: `Token ${name} rotated.`,
+/** @param {API.Token} token */
+function confirmRotation({ name, revision }) {
+	const secret = newSecret();
+	const request = { method: 'POST', route: path`/v1/tokens/${name}/rotate`, body: { secret }, revision };
+	confirm({
+		title: `Rotate token ${name}?`, button: 'Rotate token', command: command('mcpraft', 'token', 'rotate', name), request, done: `Token ${name} rotated.`,
 		async run() {
-			const secret = newSecret();
-			await call('POST', path`/v1/tokens/${name}/rotate`, { body: { secret }, revision });
+			await sendChange(request);
 			openDialog(NewToken, { name, token: `mcpraft_${name}_${secret}` });
 		},
-	}) },
-	{ label: 'Revoke', icon: 'trash', danger: true, needs: 'tokens.revoke', run: () => confirm({
-		title: `Revoke token ${name}?`, text: 'Every node rejects the token immediately. You cannot undo this action.', button: 'Revoke token', danger: true, typeName: name,
-		command: command('mcpraft', 'token', 'revoke', name), run: () => call('DELETE', path`/v1/tokens/${name}`), done: `Token ${name} revoked.`,
-	}) },
-];
+	});
+}
+
+/** @param {API.Token} token @returns {(import('../ui/actions.js').Action | false)[]} */
+function actionsOf(token) {
+	const { name } = token;
+	return [
+		ownerOf('token', name) ? editAction('token', name) : { ...editAction('token', name, 'Edit roles'), needs: 'tokens.put_roles' },
+		!ownerOf('token', name) && { label: 'Rotate', icon: 'key', needs: 'tokens.rotate', run: () => confirmRotation(token) },
+		{ label: 'Revoke', icon: 'trash', danger: true, needs: 'tokens.revoke', run: () => confirm({
+			title: `Revoke token ${name}?`, button: 'Revoke token', danger: true, typeName: name,
+			command: command('mcpraft', 'token', 'revoke', name), request: { method: 'DELETE', route: path`/v1/tokens/${name}` }, done: `Token ${name} revoked.`,
+		}) },
+	];
+}
 
 /** @param {API.Token} token */
 const permissionsOf = ({ roles, admin }) => (roles?.length ? plain(roles.map((r) => (r.on?.length ? `${r.role} on ${coverageOf(r)}` : r.role)).join('; ')) : admin ? 'Administrator' : me.get().mode === 'enforce' ? "MCP only, with its user's grants" : 'MCP only, all servers');

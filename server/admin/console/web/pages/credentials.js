@@ -1,6 +1,6 @@
 // The Credentials page: the gateway's secrets for servers, and users' connections.
 import { html } from '../lib/html.js';
-import { call, can, path } from '../lib/api.js';
+import { can, path } from '../lib/api.js';
 import { useAll } from '../lib/data.js';
 import { command, plain } from '../lib/format.js';
 import { href } from '../lib/route.js';
@@ -39,7 +39,7 @@ function CredentialList() {
 		actions=${(/** @type {API.Credential} */ c) => [
 			c.login ? yamlAction('credential', c.name) : editAction('credential', c.name, 'Edit or rotate'),
 			c.login && usersOf(c).length === 1 && !ownerOf('upstream', usersOf(c)[0].alias) && editAction('upstream', usersOf(c)[0].alias, 'Edit server', 'auth'),
-			removeAction('credential', c.name, { text: 'You can remove a credential only if nothing uses it.', command: command('mcpraft', 'credentials', 'rm', c.name), run: () => call('DELETE', path`/v1/credentials/${c.name}`, { revision: c.revision }) }),
+			removeAction('credential', c.name, { command: command('mcpraft', 'credentials', 'rm', c.name), request: { method: 'DELETE', route: path`/v1/credentials/${c.name}`, revision: c.revision } }),
 		]}
 		columns=${[
 			{ title: 'Name', style: 'text', cell: (c) => html`<b>${c.name}</b>` },

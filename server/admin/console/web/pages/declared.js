@@ -1,6 +1,6 @@
 // The page of any declared kind that has no page of its own. Its columns and its form come from the kind's schema.
 import { html } from '../lib/html.js';
-import { call, path } from '../lib/api.js';
+import { path } from '../lib/api.js';
 import { useAll, useData } from '../lib/data.js';
 import { command, plain } from '../lib/format.js';
 import { createAction, declareKind, editAction, exportAction, ownerColumn, removeAction } from '../kinds/actions.js';
@@ -22,7 +22,7 @@ export default function Declared({ page: { name: plural, kind, title, icon } }) 
 		<${List} of=${useAll(path`/v1/${plural}`)} label=${title} noun=${kind} command=${command('mcpraft', plural, 'ls')} id=${(o) => o.name} toolbar=${html`<${Button} style="end wide" action=${exportAction(kind)} />`}
 			empty=${html`<${Empty} icon=${icon} tone="info" title="No ${plural} yet" actions=${html`<${Button} action=${createAction(kind)} />`} command=${command('mcpraft', plural, 'put', '-f', 'FILE')}>${info?.summary}<//>`}
 			actions=${({ name, revision }) => [editAction(kind, name),
-				removeAction(kind, name, { text: 'You cannot undo this action.', command: command('mcpraft', plural, 'rm', name), run: () => call('DELETE', path`/v1/${plural}/${name}`, { revision }) })]}
+				removeAction(kind, name, { command: command('mcpraft', plural, 'rm', name), request: { method: 'DELETE', route: path`/v1/${plural}/${name}`, revision } })]}
 			columns=${[
 				{ title: 'Name', style: 'text', cell: (o) => html`<b>${o.name}</b>` },
 				...properties.map(([key, p], i) => ({ title: p.title, style: i ? 'wide' : '', cell: (o) => html`<div class="cut">${text(o.spec[key])}</div>` })),

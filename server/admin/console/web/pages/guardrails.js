@@ -37,7 +37,7 @@ const meanTime = (ms) => (ms < 1 ? number(ms * 1000, ' µs') : latency(ms));
 
 /** @param {{name: string, revision: number}} guardrail */
 const remove = ({ name, revision }) => removeAction('guardrail', name, {
-	text: 'The guardrail no longer checks calls.', command: command('mcpraft', 'guardrails', 'rm', name), run: () => call('DELETE', path`/v1/guardrails/${name}`, { revision }),
+	command: command('mcpraft', 'guardrails', 'rm', name), request: { method: 'DELETE', route: path`/v1/guardrails/${name}`, revision },
 });
 
 export default function Guardrails() {

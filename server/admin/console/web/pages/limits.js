@@ -1,6 +1,6 @@
 // The list of rate limits, and the usage of one.
 import { html } from '../lib/html.js';
-import { call, can, path } from '../lib/api.js';
+import { can, path } from '../lib/api.js';
 import { useAll, useData } from '../lib/data.js';
 import { command, duration, number, sentence, subjectName } from '../lib/format.js';
 import { resourcesText, subjectsText } from '../lib/names.js';
@@ -20,8 +20,11 @@ const facts = [
 ];
 
 /** @param {API.Limit} limit */
-const remove = ({ name, revision }) => removeAction('limit', name, { text: 'Calls no longer count against this limit.', command: command('mcpraft', 'limits', 'rm', name),
-	run: async () => (await call('DELETE', path`/v1/limits/${name}`, { revision }), (location.hash = '#/limits')) });
+const remove = ({ name, revision }) => removeAction('limit', name, {
+	command: command('mcpraft', 'limits', 'rm', name),
+	request: { method: 'DELETE', route: path`/v1/limits/${name}`, revision },
+	leave: () => (location.hash = '#/limits'),
+});
 
 /** @param {{path: string[]}} props */
 export default function Limits({ path: [name] }) {

@@ -2,10 +2,10 @@
 import { html } from '../lib/html.js';
 import { call, path } from '../lib/api.js';
 import { callsHref } from '../lib/calls.js';
-import { command, plain, plural } from '../lib/format.js';
+import { command, plain } from '../lib/format.js';
 import { filterHref, route } from '../lib/route.js';
-import { inClients, removeOwnCredential, setDisabled, statusOf } from '../lib/servers.js';
-import { Dependents, removeAction } from '../kinds/actions.js';
+import { inClients, statusOf } from '../lib/servers.js';
+import { removeAction } from '../kinds/actions.js';
 import { Login } from '../kinds/server-login.js';
 import { Test } from '../kinds/server-test.js';
 import { copyAction } from '../ui/actions.js';
@@ -30,7 +30,6 @@ export const loginAction = (u) => u.login && { label: 'Sign in', icon: 'key', ne
 /** otherActions returns the actions that are always in a menu. @param {API.Upstream} u @returns {(Action | false)[]} */
 export function otherActions(u) {
 	const name = u.alias;
-	const tools = inClients(u) ? 'its tools' : plural(u.catalogue?.tools ?? 0, 'tool');
 	const address = path`/v1/upstreams/${name}`;
 	const verb = u.disabled ? 'Enable' : 'Disable';
 	return [
@@ -42,15 +41,14 @@ export function otherActions(u) {
 			command: command('mcpraft', 'upstreams', 'restart', name), run: () => call('POST', path`/v1/upstreams/${name}/restart`),
 		}) },
 		{ label: verb, icon: u.disabled ? 'ok' : 'off', needs: 'upstreams.put', run: () => confirm({
-			title: `${verb} server ${name}?`, text: u.disabled ? 'Clients can use its tools again.' : `Clients lose access to ${tools} until you enable the server.`, button: `${verb} server`,
-			details: !u.disabled && html`<${Dependents} route=${address} />`,
-			command: command('mcpraft', 'upstreams', verb.toLowerCase(), name), run: () => setDisabled(name, !u.disabled), done: `Server ${name} ${verb.toLowerCase()}d.`,
+			title: `${verb} server ${name}?`, text: u.disabled && 'Clients can use its tools again.', button: `${verb} server`,
+			request: { method: 'PATCH', route: address, body: { disabled: !u.disabled } },
+			command: command('mcpraft', 'upstreams', verb.toLowerCase(), name), done: `Server ${name} ${verb.toLowerCase()}d.`,
 		}) },
 		removeAction('upstream', name, {
-			text: `Clients lose access to ${tools}. You cannot undo this action.`, details: html`<${Dependents} route=${address} removal />`, command: command('mcpraft', 'upstreams', 'rm', name),
-			async run() {
-				await call('DELETE', address, { revision: u.revision });
-				for (const credential of [u.credential, u.client_credential, u.header_credential]) await removeOwnCredential(name, credential);
+			command: command('mcpraft', 'upstreams', 'rm', name),
+			request: { method: 'DELETE', route: `${address}?credentials=true`, revision: u.revision },
+			leave() {
 				if (route.get().path[1] === name) location.hash = '#/servers';
 			},
 		}),

@@ -50,8 +50,8 @@ function add(alias) {
 export function Overrides({ server: u }) {
 	const rows = (u.overrides ?? []).flatMap((rule, i) => rule.tools.map((name) => ({ ...rule, name, id: `${i} ${name}`, of: `tool/${u.alias}/${name}` })));
 	const editable = can('tools.override') && !ownerOf('upstream', u.alias) && !inClients(u) && u.transport !== 'rest';
-	const remove = ({ name, of }) => [editable && { label: 'Remove override', icon: 'trash', run: () => confirm({ title: `Remove the override for ${name}?`, text: 'Clients can then choose these arguments, and rules read the hints of the server.',
-		button: 'Remove override', danger: true, command: command('mcpraft', 'tools', 'override', of, '--remove'), run: () => send({ tools: of, remove: true }), done: 'The override is removed.' }) }];
+	const remove = ({ name, of }) => [editable && { label: 'Remove override', icon: 'trash', run: () => confirm({ title: `Remove the override for ${name}?`,
+		button: 'Remove override', danger: true, command: command('mcpraft', 'tools', 'override', of, '--remove'), request: { method: 'POST', route: '/v1/tools/overrides', body: { tools: of, remove: true } }, done: 'The override is removed.' }) }];
 	return (editable || rows.length > 0) && html`<${Card} title="Overrides" aside=${editable && html`<${Button} action=${{ label: 'Add override', run: () => add(u.alias) }} />`}>
 		${!rows.length ? html`<p class="pad muted">An override fixes an argument of tools, or corrects their hints.</p>` : html`<${Table} label="Overrides" items=${rows} id=${(r) => r.id} name=${(r) => `override ${r.name}`} actions=${remove} columns=${[
 			{ title: 'Tools', style: 'text', cell: (r) => html`<code>${plain(r.name)}</code> ${r.except && html`<small>except ${plain(r.except.join(', '))}</small>`}` },

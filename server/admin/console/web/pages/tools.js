@@ -1,6 +1,6 @@
 // The Tools page: all tools, and the rules that hide tools.
 import { html } from '../lib/html.js';
-import { call, can } from '../lib/api.js';
+import { can } from '../lib/api.js';
 import { useAll, useData } from '../lib/data.js';
 import { command, number, plain, plural, summary } from '../lib/format.js';
 import { href } from '../lib/route.js';
@@ -8,6 +8,7 @@ import { trafficColumns, useTraffic } from '../lib/traffic.js';
 import { approvalAction, createAction, grantAction, Owner, ownerOf } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Banner, Card } from '../ui/basics.js';
+import { sendChange } from '../ui/consequences.js';
 import { confirm } from '../ui/dialog.js';
 import { Empty, Loaded, Page, Tabs } from '../ui/page.js';
 import { RangePicker, useRange } from '../ui/plot.js';
@@ -16,15 +17,18 @@ import { VerdictBadge } from '../ui/verdict.js';
 
 /** @typedef {import('../ui/actions.js').Action} Action */
 
+/** @param {string} pattern @param {boolean} hidden */
+const hidingRequest = (pattern, hidden) => ({ method: 'POST', route: '/v1/tools/hidden', body: { tools: [pattern], show: !hidden } });
+
 /** setHidden returns the node's count of the matching tools, and a warning if there are none. @param {string} pattern @param {boolean} hidden */
 async function setHidden(pattern, hidden) {
-	const { tools, unmatched } = await call('POST', '/v1/tools/hidden', { body: { tools: [pattern], show: !hidden } });
+	const { tools, unmatched } = await sendChange(hidingRequest(pattern, hidden));
 	return { tools, note: unmatched && `no listed tool matches ${pattern}. The rule applies to tools that appear later; to undo it, open Hiding rules.` };
 }
 
 /** @param {string} pattern @param {boolean} hidden the current state @returns {Action} */
 const toggleAction = (pattern, hidden) => ({ label: hidden ? 'Unhide' : 'Hide from clients', icon: hidden ? 'ok' : 'off', needs: 'tools.hide', run: () => confirm({
-	title: `${hidden ? 'Unhide' : 'Hide'} ${pattern}?`, text: hidden ? 'The hiding rules no longer apply to it.' : 'No client can list or call it until you unhide it.', button: hidden ? 'Unhide' : 'Hide',
+	title: `${hidden ? 'Unhide' : 'Hide'} ${pattern}?`, button: hidden ? 'Unhide' : 'Hide', request: hidingRequest(pattern, !hidden),
 	command: command('mcpraft', 'tools', hidden ? 'unhide' : 'hide', pattern), run: () => setHidden(pattern, !hidden), done: (r) => `${plural(r.tools, 'tool')} ${hidden ? 'unhidden' : 'hidden'}.`,
 }) });
 

@@ -1,8 +1,8 @@
 // The actions that end a user's access.
 import { html } from '../lib/html.js';
-import { changeAccess } from '../lib/access.js';
-import { APIError, call, get, path } from '../lib/api.js';
-import { useLoad } from '../lib/data.js';
+import { accessRequest, changeAccess } from '../lib/access.js';
+import { APIError, call, path } from '../lib/api.js';
+import { useData, useLoad } from '../lib/data.js';
 import { command, plain, plural, principal, userID } from '../lib/format.js';
 import { Facts } from '../ui/basics.js';
 import { Confirm, confirm, Dialog, openDialog } from '../ui/dialog.js';
@@ -68,17 +68,21 @@ export function userActions(u, block) {
 			fields: [reasonField], button: 'Block user', danger: true, done: 'User blocked.', command: (values) => command('mcpraft', 'auth', 'block', user, ...reasonFlag(values)),
 			run: ({ reason }) => changeAccess({ blocks: [{ subject: `user:${user}`, reason: reason || undefined }] }),
 		}) },
-		isBlocked && { label: 'Unblock', needs: 'access.change', run: () => confirm({
-			title: `Unblock ${principal(u.user)}?`, text: isDenied ? 'This removes only the block. The user has no access until the identity provider activates the user.' : 'The roles of the user apply again after a new sign-in.',
-			button: 'Unblock', done: 'Block removed.',
-			command: command('mcpraft', 'auth', 'unblock', block?.subject ?? user),
-			async run() { // a list of users lacks the block, which can name an address
-				const { subject } = block ?? (await get('/v1/users/profile', { user })).block ?? { subject: `user:${user}` };
-				await changeAccess({ remove: { blocks: [subject] } });
-			},
-		}) },
+		isBlocked && { label: 'Unblock', needs: 'access.change', run: () => openDialog(Unblock, { user: u, block }) },
 		offboardAction(u),
 	];
+}
+
+/** Unblock lifts the block of a user. A list of users lacks the block, which can name an address. @param {{user: API.User, block?: API.Block}} props */
+function Unblock({ user: u, block }) {
+	const user = userID(u.user);
+	const title = `Unblock ${principal(u.user)}?`;
+	const profile = useData(!block && '/v1/users/profile', { user });
+	if (!block && !profile.data) return html`<${Dialog} title=${title}><${Loaded} of=${profile} what="the block" inCard /><//>`;
+	const subject = (block ?? profile.data.block)?.subject ?? `user:${user}`;
+	const text = u.provisioning?.denied ? 'This removes only the block. The user has no access until the identity provider activates the user.' : 'The roles of the user apply again after a new sign-in.';
+	return html`<${Confirm} title=${title} text=${text} button="Unblock" done="Block removed."
+		command=${command('mcpraft', 'auth', 'unblock', block?.subject ?? user)} request=${accessRequest({ remove: { blocks: [subject] } })} />`;
 }
 
 /** releaseAction takes the address of u from its owner. @param {API.User} u @returns {Action} */
@@ -101,6 +105,6 @@ export const endSignInAction = (s) => ({ label: 'Sign out', needs: 'signins.end'
 
 /** @param {API.Token} t @returns {Action} */
 export const revokeTokenAction = (t) => ({ label: 'Revoke', needs: 'tokens.revoke', run: () => confirm({
-	title: `Revoke token ${t.name}?`, text: 'Requests with this token fail within a second.', button: 'Revoke token', danger: true, done: 'Token revoked.',
-	command: command('mcpraft', 'token', 'revoke', t.name), run: () => call('DELETE', path`/v1/tokens/${t.name}`),
+	title: `Revoke token ${t.name}?`, button: 'Revoke token', danger: true, done: 'Token revoked.',
+	command: command('mcpraft', 'token', 'revoke', t.name), request: { method: 'DELETE', route: path`/v1/tokens/${t.name}` },
 }) });

@@ -1,10 +1,10 @@
 // The list of virtual servers, and the page of one.
 import { html } from '../lib/html.js';
-import { call, path } from '../lib/api.js';
+import { path } from '../lib/api.js';
 import { useAll, useData } from '../lib/data.js';
 import { command, number, plain, plural, sentence } from '../lib/format.js';
 import { href } from '../lib/route.js';
-import { createAction, Dependents, editAction, exportAction, ManagedBanner, ownerColumn, removeAction } from '../kinds/actions.js';
+import { createAction, editAction, exportAction, ManagedBanner, ownerColumn, removeAction } from '../kinds/actions.js';
 import { Button, copyAction, Menu } from '../ui/actions.js';
 import { Banner, Card, Facts, Time } from '../ui/basics.js';
 import { Connect, endpointOf } from '../ui/connect.js';
@@ -14,9 +14,11 @@ import { List, Table } from '../ui/table.js';
 /** @param {API.Virtual} v */
 const otherActions = ({ name, revision }) => [
 	endpointOf(name) && copyAction('endpoint', endpointOf(name)),
-	removeAction('virtual', name, { text: 'Its endpoint stops working. The source servers do not change.', command: command('mcpraft', 'virtual', 'rm', name),
-		details: html`<${Dependents} route=${path`/v1/virtuals/${name}`} removal />`,
-		run: async () => (await call('DELETE', path`/v1/virtuals/${name}`, { revision }), (location.hash = '#/virtual')) }),
+	removeAction('virtual', name, {
+		command: command('mcpraft', 'virtual', 'rm', name),
+		request: { method: 'DELETE', route: path`/v1/virtuals/${name}`, revision },
+		leave: () => (location.hash = '#/virtual'),
+	}),
 ];
 
 /** @param {{path: string[]}} props */

@@ -7,6 +7,7 @@ import { plain } from '../lib/format.js';
 import { fieldErrors, isEmpty } from '../lib/problems.js';
 import { store, useStore } from '../lib/store.js';
 import { Banner, Code, Icon } from './basics.js';
+import { Consequences, sendChange, usePreview } from './consequences.js';
 import { Field, Input, Select } from './inputs.js';
 import { ErrorBanner, ErrorBoundary } from './page.js';
 
@@ -114,14 +115,16 @@ export function useSubmit(fields = {}) {
  * A Confirmation describes a change. The functions receive the values of the fields.
  * @typedef {object} Confirmation
  * @property {string} title such as "Remove server wiki?"
- * @property {any} [text] the consequence
+ * @property {any} [text] explains the action; the node states the consequences of a request
  * @property {any} [details] follows the text
  * @property {string} button such as "Remove server"
  * @property {boolean} [danger]
  * @property {string} [typeName] text that the user must type
  * @property {{name: string, label: string, value?: string, help?: string, placeholder?: string, optional?: boolean, options?: import('./inputs.js').Option[]}[]} [fields]
  * @property {string | ((values: Record<string, string>) => string)} [command] the equivalent command
- * @property {(values: Record<string, string>) => Promise<any>} run can open another dialog; the node's warnings in its result are shown
+ * @property {import('./consequences.js').ChangeRequest} [request] a change to the configuration, which the dialog previews and then sends
+ * @property {API.Consequence[]} [consequences] of a plan that the caller has loaded
+ * @property {(values: Record<string, string>) => Promise<any>} [run] replaces the sending of request, and can open another dialog; the node's warnings in its result are shown
  * @property {string | ((result: any) => string)} done the toast, which a function derives from the result of run
  */
 
@@ -129,11 +132,14 @@ export function useSubmit(fields = {}) {
 export const confirm = (change) => openDialog(Confirm, change);
 
 /** Confirm is the dialog of confirm. @param {Confirmation} props */
-export function Confirm({ title, text, details, button, danger, typeName, fields = [], command, run, done }) {
+export function Confirm({ title, text, details, button, danger, typeName, fields = [], command, request, consequences, run = () => sendChange(request), done }) {
 	const [values, setValues] = useState(() => Object.fromEntries(fields.map((f) => [f.name, f.value ?? f.options?.[0].value ?? ''])));
 	const [typed, setTyped] = useState('');
 	const { busy, error, errors, submit } = useSubmit(values);
 	const blocker = useWriteBlocker();
+	const outlook = { consequences, ...usePreview(request) };
+	const isMistyped = !!typeName && typed !== typeName;
+	const isDisabled = busy || !!blocker || isMistyped || !!outlook.loading || !!outlook.rejection;
 	const onSubmit = (/** @type {Event} */ e) => {
 		e.preventDefault();
 		const self = current.get();
@@ -146,12 +152,13 @@ export function Confirm({ title, text, details, button, danger, typeName, fields
 	};
 	return html`<${Dialog} title=${title}><form class="stack" onSubmit=${onSubmit}>
 		${text && html`<p>${text}</p>`}
+		<${Consequences} of=${outlook} />
 		${details}
 		${fields.map((f) => html`<${Field} label=${f.label} help=${f.help} error=${errors[f.name]} optional=${f.optional}>${(attributes) => html`<${f.options ? Select : Input} ...${attributes} options=${f.options}
 			required=${!f.optional} placeholder=${f.placeholder} value=${values[f.name]} onChange=${(value) => setValues({ ...values, [f.name]: value })} />`}<//>`)}
-		${typeName && html`<label class="field"><span>Type <b>${plain(typeName)}</b> to confirm</span><${Input} value=${typed} onChange=${setTyped} /></label>`}
+		${typeName && !outlook.rejection && html`<label class="field"><span>Type <b>${plain(typeName)}</b> to confirm</span><${Input} value=${typed} onChange=${setTyped} /></label>`}
 		${command && html`<${Code} text=${typeof command === 'string' ? command : command(values)} />`}
 		${error && html`<${ErrorBanner} error=${error} />`}
-		<${CloseButton} label="Cancel"><button class="btn ${danger ? 'danger' : 'primary'}" title=${blocker} disabled=${busy || !!blocker || (!!typeName && typed !== typeName)}>${button}</button><//>
+		<${CloseButton} label="Cancel"><button class="btn ${danger ? 'danger' : 'primary'}" title=${blocker} disabled=${isDisabled}>${button}</button><//>
 	</form><//>`;
 }
