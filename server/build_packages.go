@@ -18,7 +18,7 @@ type upstreamPrograms struct {
 func (p upstreamPrograms) Variables(ctx context.Context, u *record.Upstream) (map[string]string, error) {
 	all := make(map[string]string)
 	for _, credential := range u.References() {
-		values, err := p.credentials.Variables(ctx, credential.Name)
+		values, err := p.credentials.Variables(ctx, u, credential.Name)
 		if err != nil {
 			return nil, err
 		}

@@ -142,6 +142,11 @@ func (s upstreamCredentials) Get(ctx context.Context, name string) (header, valu
 	return h.Name, h.Value, err
 }
 
+func (s upstreamCredentials) Confirm(ctx context.Context, u *record.Upstream, name, header, value string) (string, string, error) {
+	h, err := s.Credentials.Confirm(ctx, u, name, credential.Header{Name: header, Value: value})
+	return h.Name, h.Value, err
+}
+
 func (s upstreamCredentials) Refused(name, header, value string) bool {
 	return s.Credentials.Refused(name, credential.Header{Name: header, Value: value})
 }

@@ -1,6 +1,9 @@
 package redact
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 var (
 	// settingWords end the name of a header that selects a version, a tenant or a mode.
@@ -20,6 +23,12 @@ var (
 
 // IsKeyHeader reports whether the name of a header suggests that it authenticates its sender.
 func IsKeyHeader(header string) bool { return sensitivityOf(header) != public }
+
+// IsKey reports whether a header probably holds a key, by its name or by its value.
+func IsKey(header, value string) bool {
+	looksSecret := IsKeyHeader(header) || LooksRandom(value) || Text(value) != value || strings.HasPrefix(value, "Bearer ")
+	return looksSecret && !IsSetting(header, value)
+}
 
 // IsSetting reports whether a header is known to hold a setting, such as a version or a tenant, and no secret.
 func IsSetting(header, value string) bool {

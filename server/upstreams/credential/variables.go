@@ -6,10 +6,10 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// Variables returns the variables in the named credential, or nil if it has another kind. It reads the
+// Variables returns the variables that u gets from the named credential, or nil if it has another kind. It reads the
 // replica on every call, so each process starts with the current values. Errors are Unavailable.
-func (c *Credentials) Variables(ctx context.Context, name string) (values map[string]string, err error) {
-	rec, err := c.current(ctx, name)
+func (c *Credentials) Variables(ctx context.Context, u *record.Upstream, name string) (values map[string]string, err error) {
+	rec, err := c.currentFor(ctx, u, name)
 	if err == nil {
 		values, err = c.OpenVariables(&rec)
 	}

@@ -15,12 +15,15 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/redact"
 )
 
-// Credentials provides the cluster's credentials, keyed by the name in a record's Credential. Both
+// Credentials provides the cluster's credentials, keyed by the name in a record's Credential. All
 // methods must be safe for concurrent use.
 type Credentials interface {
 	// Get returns the header that carries the credential. For several headers, the names are
 	// separated by commas and the values by newlines. Get may wait for an access token.
 	Get(ctx context.Context, name string) (header, value string, err error)
+	// Confirm returns the header that u is to send instead of a result of Get that u has not sent before. It fails
+	// if the value is meant for the server that has replaced that of u.
+	Confirm(ctx context.Context, u *record.Upstream, name, header, value string) (currentHeader, currentValue string, err error)
 	// Refused records that an upstream rejected the value, and reports whether another value may be
 	// available.
 	Refused(name, header, value string) bool
@@ -75,8 +78,7 @@ func (c *credential) mayAuthenticate() bool {
 	values := strings.Split(c.value, "\n")
 	for i, name := range record.HeaderNames(c.header) {
 		value := values[min(i, len(values)-1)]
-		looksSecret := redact.IsKeyHeader(name) || redact.LooksRandom(value) || redact.Text(value) != value || strings.HasPrefix(value, "Bearer ")
-		if strings.HasPrefix(name, record.QueryPrefix) || looksSecret && !redact.IsSetting(name, value) {
+		if strings.HasPrefix(name, record.QueryPrefix) || redact.IsKey(name, value) {
 			return true
 		}
 	}
@@ -166,6 +168,13 @@ func (up *upstream) clusterCredential(ctx context.Context, name string, latest *
 	// After a move, the new value can be meant for the new server.
 	if now, err := up.ups.records.Get(up.rec.Alias); last != nil && err == nil && len(up.settings().Compare(&now).Removed) > 0 {
 		return last, nil
+	}
+	cred, err = credentialOf(up.ups.credentials.Confirm(ctx, &up.rec, name, cred.header, cred.value))
+	if err != nil && last != nil {
+		return last, nil
+	}
+	if err != nil {
+		return nil, err
 	}
 	latest.Store(cred)
 	return cred, nil

@@ -153,6 +153,10 @@ func (f fakeCredentials) Get(ctx context.Context, name string) (header, value st
 	return f.Credentials.Get(ctx, name)
 }
 
+func (fakeCredentials) Confirm(_ context.Context, _ *record.Upstream, _, header, value string) (string, string, error) {
+	return header, value, nil
+}
+
 func (f fakeCredentials) Refused(name, header, value string) bool {
 	return f.Credentials != nil && f.Credentials.Refused(name, header, value)
 }

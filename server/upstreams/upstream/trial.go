@@ -114,6 +114,11 @@ func (c trialCredentials) Get(ctx context.Context, name string) (header, value s
 	return c.Credentials.Get(ctx, name)
 }
 
+// Confirm accepts every value, because the request for the trial has confirmed its destination.
+func (trialCredentials) Confirm(_ context.Context, _ *record.Upstream, _, header, value string) (string, string, error) {
+	return header, value, nil
+}
+
 func (trialCredentials) Refused(_, _, _ string) bool { return false }
 
 // trialRecords provides the upstream of a Trial.
