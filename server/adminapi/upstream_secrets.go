@@ -15,7 +15,11 @@ const MoveFiles = "(files)"
 type UpstreamSecrets struct {
 	// Headers adds headers, or replaces their values. A key replaces another credential of the upstream, unless
 	// the request also sets that credential.
-	Headers       []Header `cbor:"1,keyasint,omitempty" json:"headers,omitempty"`
+	Headers []Header `cbor:"1,keyasint,omitempty" json:"headers,omitempty"`
+
+	// KeepCredential makes all of Headers accompany the upstream's other credential.
+	KeepCredential bool `cbor:"9,keyasint,omitempty" json:"keep_credential,omitempty"`
+
 	RemoveHeaders []string `cbor:"2,keyasint,omitempty" json:"remove_headers,omitempty"` // names of stored headers, or * for all
 
 	Variables       map[string]string `cbor:"3,keyasint,omitempty" json:"variables,omitempty"`        // adds secret variables of a package, or replaces their values

@@ -33,10 +33,32 @@ func (h *Handlers) credentialKind() *objects.Kind {
 	}.Declare(&objects.Kind{Check: checkCredentialDocument, Put: putCredentialDocument, Secret: h.credentialSecrets})
 }
 
-func (h *Handlers) putCredential(ctx context.Context, c *operation.Call, r *adminapi.PutCredentialRequest) (adminapi.Receipt, adminapi.Info, error) {
+// saveCredential stores a credential. If a package uses it, the change is planned, so that it waits for a trial.
+func (h *Handlers) saveCredential(ctx context.Context, c *operation.Call, r *adminapi.PutCredentialRequest) (adminapi.Receipt, adminapi.Info, error) {
 	if err := operation.RejectOptions(r.WriteOptions, false, true, "the request contains a secret"); err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
+	if objects.PlanOf(c) != nil {
+		return h.putCredential(ctx, c, r)
+	}
+	needsTrial, err := isUsedByPackage(ctx, c, r.Name)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
+	if !needsTrial {
+		return h.putCredential(ctx, c, r)
+	}
+	outcome, info, err := h.Transact(ctx, c, r.WriteOptions, r, func(p *objects.Planner) error {
+		return p.Run(adminapi.OpPutCredential, new(*r)) // the handler completes its request
+	})
+	if err != nil {
+		return adminapi.Receipt{}, info, err
+	}
+	info.Revision = outcome.Revision
+	return operation.ReceiptOf(outcome), info, nil
+}
+
+func (h *Handlers) putCredential(ctx context.Context, c *operation.Call, r *adminapi.PutCredentialRequest) (adminapi.Receipt, adminapi.Info, error) {
 	if err := h.keepValues(ctx, c, r); err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/net/oauth"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
@@ -124,6 +125,9 @@ func (h *Handlers) discoverLogin(ctx context.Context, c *operation.Call, r *admi
 	fixed := cmp.Or(l.HeaderCredential, inheritedHeaders(r, &named))
 	if named.Credential != r.Name {
 		named.URL, named.ServerCA = "", "" // the caller may not be allowed to use that upstream's key
+	}
+	if old.Name == "" && objects.PlanOf(c) != nil && objects.PlanOf(c).Single { // the same request can remove the CA
+		named.ServerCA = ""
 	}
 	address, ok := redact.Restore(l.ServerURL, named.URL)
 	if !ok {

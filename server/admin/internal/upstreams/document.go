@@ -64,10 +64,8 @@ func upstreamRequest(d *objects.Document) *adminapi.PutUpstreamRequest {
 	} else if r.Transport == "" && len(r.Operations) > 0 {
 		r.Transport = record.TransportREST
 	}
-	r.Transport, r.Pin = cmp.Or(r.Transport, record.TransportOf(r.URL)), cmp.Or(r.Pin, "report")
-	r.RequireSandbox = cmp.Or(r.RequireSandbox, record.SandboxOff)
-	r.Cache = append([]adminapi.CacheRule{}, r.Cache...)
-	r.Overrides = append([]record.ToolOverride{}, r.Overrides...)
+	r.Transport = cmp.Or(r.Transport, record.TransportOf(r.URL))
+	spellDefaults(&r.UpstreamSpec)
 	r.Disabled = spec.Disabled != nil && *spec.Disabled
 	return r
 }

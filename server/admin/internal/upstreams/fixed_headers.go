@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/upstreams/credential"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 )
 
 // maxKeepFrom allows for both of an upstream's credentials that can have headers.
@@ -146,7 +147,7 @@ func checkLiftHeaders(d *objects.Delegate, u *record.Upstream) error {
 	if u.HeaderCredential != "" {
 		err = checkControls(d, u.HeaderCredential)
 	}
-	if err == nil && (u.Credential == "header-"+u.Alias || u.Credential == "header2-"+u.Alias) { // they have no other credential to accompany
+	if err == nil && ownsecret.Headers.Is(u.Alias, u.Credential) { // they have no other credential to accompany
 		var own record.Credential
 		own, err = operation.Optional(d.View.Credential(0, u.Credential))
 		if slices.ContainsFunc(record.HeaderNames(own.Header), func(name string) bool { return !redact.IsKeyHeader(name) }) {

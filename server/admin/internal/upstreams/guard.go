@@ -23,6 +23,7 @@ var pinStrength = map[string]int{record.PinOff: 0, record.PinReport: 1, "report"
 // guardPutUpstream checks what the request changes. Settings that stay as they are need no permission,
 // so a team can maintain an upstream that an administrator has set up.
 func (h *Handlers) guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstreamRequest) error {
+	resetOmitted(r)
 	old, err := h.restoreUpstreamURLs(d.Resolver.Ctx, d.Resolver.Call, r) // a redacted URL is unchanged
 	if err != nil {
 		return err
@@ -260,8 +261,8 @@ func checkCopy(d *objects.Delegate, source *record.Upstream, alias string) error
 
 // guardRemoveUpstream treats the removal as a weaker pin, because the upstream could be added again
 // without its pin, its rejected definitions and its fixed headers.
-func guardRemoveUpstream(d *objects.Delegate, r *objects.RemoveRequest) error {
-	old, err := operation.Optional(d.View.Upstream(0, r.Name))
+func guardRemoveUpstream(d *objects.Delegate, r *adminapi.RemoveUpstreamRequest) error {
+	old, err := operation.Optional(d.View.Upstream(0, r.Alias))
 	if err != nil || old.Alias == "" {
 		return err
 	}
@@ -309,7 +310,36 @@ func (h *Handlers) guardPutCredential(d *objects.Delegate, r *adminapi.PutCreden
 		return fault.New(fault.Forbidden, "permission denied: only a full administrator can store a credential that overrides the method of requests").
 			WithHint("ask an administrator")
 	}
-	return cmp.Or(checkLoginEndpoints(d, r), checkCredentialUsers(d, r.Name), h.checkHeaderUse(d, r))
+	return cmp.Or(checkLoginEndpoints(d, r), checkCredentialUsers(d, r.Name), h.checkHeaderUse(d, r), checkAddedVariables(d, r))
+}
+
+// checkAddedVariables applies checkRunner to the packages that would receive a new variable, which can supply code.
+func checkAddedVariables(d *objects.Delegate, r *adminapi.PutCredentialRequest) error {
+	old, err := operation.Optional(d.View.Credential(0, r.Name))
+	if err != nil {
+		return err
+	}
+	isNew := func(name string) bool { return !slices.Contains(old.Variables, name) }
+	if !slices.ContainsFunc(r.Variables, isNew) {
+		return nil
+	}
+	aliases, err := upstreamsUsing(d, r.Name)
+	if err != nil {
+		return err
+	}
+	for _, alias := range aliases {
+		u, err := d.View.Upstream(0, alias)
+		if err != nil {
+			return err
+		}
+		if u.Package == nil {
+			continue
+		}
+		if err := checkRunner(d, u.Command); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkLoginEndpoints denies new explicit endpoints. No metadata shows that they belong together, so the

@@ -78,8 +78,8 @@ var ownAccount = &operation.Guard{Reason: "its handler calls loginTarget"}
 // Routes returns the operations that do not follow from Kinds.
 func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
-		operation.On(adminapi.OpPutUpstream, h.putUpstream).Patchable(storedUpstream).WithMaxBody(adminapi.MaxApplyBytes).Guarded(objects.Guard(h.Names, h.guardPutUpstream)),
-		operation.On(adminapi.OpPutCredential, h.putCredential).Guarded(objects.Guard(h.Names, h.guardPutCredential)),
+		operation.On(adminapi.OpPutUpstream, h.saveUpstream).Patchable(storedUpstream).WithMaxBody(adminapi.MaxApplyBytes).Guarded(objects.Guard(h.Names, h.guardPutUpstream)),
+		operation.On(adminapi.OpPutCredential, h.saveCredential).Guarded(objects.Guard(h.Names, h.guardPutCredential)),
 		operation.On(adminapi.OpOverrideTools, h.overrideTools).Retried().Guarded(operation.AdminOnly),
 		operation.On(adminapi.OpUpstreamLog, h.upstreamLog),
 		operation.On(adminapi.OpPools, h.pools),
@@ -106,5 +106,5 @@ func (h *Handlers) Routes() []*operation.Route {
 
 // Kinds returns the kinds of documents, by name, with the routes that follow from them.
 func (h *Handlers) Kinds() map[string]*objects.Kind {
-	return map[string]*objects.Kind{record.KindUpstream: h.upstreamKind(), record.KindCredential: h.credentialKind()}
+	return map[string]*objects.Kind{record.KindUpstream: h.withOwnRemoval(h.upstreamKind()), record.KindCredential: h.credentialKind()}
 }

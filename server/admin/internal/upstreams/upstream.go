@@ -26,12 +26,8 @@ func (h *Handlers) upstreamCollection() objects.Collection[record.Upstream, admi
 		Pattern: record.PatternUpstream,
 		Ops:     adminapi.ObjectOps{Put: adminapi.OpPutUpstream, List: adminapi.OpUpstreams, Show: adminapi.OpUpstream, Remove: adminapi.OpRemoveUpstream},
 		Get:     (*fsm.View).Upstream, All: (*fsm.View).Upstreams, Size: upstreamSize, Convert: adminapi.UpstreamOf, Document: upstreamDocument,
-		Identify: func(u *record.Upstream) (string, uint64) { return u.Alias, u.Revision },
-		Removal: func(alias string, ifRevision uint64) fsm.Command {
-			return &fsm.RemoveUpstream{Alias: alias, IfRevision: ifRevision}
-		},
-		GuardRemove: objects.Guard(h.Names, guardRemoveUpstream),
-		ListRoute:   operation.On(adminapi.OpUpstreams, h.listUpstreams), Detail: h.describeUpstream,
+		Identify:  func(u *record.Upstream) (string, uint64) { return u.Alias, u.Revision },
+		ListRoute: operation.On(adminapi.OpUpstreams, h.listUpstreams), Detail: h.describeUpstream,
 	}
 }
 

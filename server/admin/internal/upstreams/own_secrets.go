@@ -1,0 +1,280 @@
+package upstreams
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
+)
+
+// saveUpstream stores an upstream. If the request can affect the upstream's own credentials, they change in the same
+// transaction. A PUT without secrets replaces only the upstream.
+func (h *Handlers) saveUpstream(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (adminapi.Receipt, adminapi.Info, error) {
+	resetOmitted(r)
+	affectsSecrets, err := affectsOwnSecrets(ctx, c, r)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
+	if !affectsSecrets {
+		return h.putUpstream(ctx, c, r)
+	}
+	var save *upstreamSave
+	outcome, info, err := h.transact(ctx, c, r.WriteOptions, r, func(p *objects.Planner) error {
+		save = newUpstreamSave(h, p, r)
+		return save.plan()
+	})
+	if err != nil {
+		return adminapi.Receipt{}, info, err
+	}
+	receipt := operation.ReceiptOf(outcome)
+	if save != nil && outcome.Revision == 0 { // nothing has changed
+		receipt = adminapi.Receipt{Revision: save.old.Revision, Time: adminapi.TimeAt(save.old.Updated)}
+	}
+	if save != nil && (save.report.Disconnected || len(save.report.Notes) > 0) {
+		receipt.Secrets = &save.report
+	}
+	info.Revision = receipt.Revision
+	return receipt, info, nil
+}
+
+// resetOmitted spells out the defaults in a patched request. A PUT retains these fields if it omits them, whereas
+// a merged patch lacks them only after a reset.
+func resetOmitted(r *adminapi.PutUpstreamRequest) {
+	if r.Patch != "" {
+		spellDefaults(&r.UpstreamSpec)
+	}
+}
+
+// spellDefaults sets the fields that a request would otherwise leave unchanged.
+func spellDefaults(spec *adminapi.UpstreamSpec) {
+	spec.Pin = cmp.Or(spec.Pin, "report")
+	spec.RequireSandbox = cmp.Or(spec.RequireSandbox, record.SandboxOff)
+	spec.Cache = append([]adminapi.CacheRule{}, spec.Cache...)
+	spec.Overrides = append([]record.ToolOverride{}, spec.Overrides...)
+}
+
+// affectsOwnSecrets reports whether r has secrets, or is a patch that can leave a credential or a variable unused.
+func affectsOwnSecrets(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (bool, error) {
+	if r.Secrets != nil || r.Patch == "" {
+		return r.Secrets != nil, nil
+	}
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return false, err
+	}
+	defer view.Close()
+	old, err := operation.Optional(view.Upstream(0, r.Alias))
+	if err != nil {
+		return false, err
+	}
+	next := r.Record(r.Alias)
+	sameCredentials := old.Credential == next.Credential && old.SecretRef == next.SecretRef &&
+		old.HeaderCredential == next.HeaderCredential && old.ClientCredential == next.ClientCredential
+	return !sameCredentials || changesVariableUse(&old, &next), nil
+}
+
+// transact is like h.Transact, but adds the steps to the plan that c is already a step of.
+func (h *Handlers) transact(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, r operation.Request, steps func(*objects.Planner) error) (fsm.Outcome, adminapi.Info, error) {
+	if p := objects.PlanOf(c); p != nil {
+		return fsm.Outcome{}, adminapi.Info{}, steps(p)
+	}
+	return h.Transact(ctx, c, o, r, steps)
+}
+
+// An upstreamSave plans the change of one upstream and its own credentials. Each step is authorized and
+// validated as the operation that it stands for.
+type upstreamSave struct {
+	h *Handlers
+	p *objects.Planner
+
+	next    *adminapi.PutUpstreamRequest // the step for the upstream, which the other steps complete
+	given   adminapi.UpstreamSecrets
+	isPatch bool
+	old     record.Upstream // the zero value for a new upstream
+
+	report adminapi.SecretsReport
+}
+
+func newUpstreamSave(h *Handlers, p *objects.Planner, r *adminapi.PutUpstreamRequest) *upstreamSave {
+	s := &upstreamSave{h: h, p: p, next: new(*r), isPatch: r.Patch != ""}
+	if r.Secrets != nil {
+		s.given = *r.Secrets
+	}
+	s.next.Secrets = nil
+	s.next.Patch = ""
+	s.next.IdempotencyKey = ""
+	s.next.FallbackURLs = slices.Clone(r.FallbackURLs) // they are restored in place
+	return s
+}
+
+func (s *upstreamSave) plan() error {
+	s.p.Restated = slices.Clone(s.given.Move)
+	steps := []func() error{s.readOld, s.planHeaders, s.planVariables, s.planCertificate, s.planLogin}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	if err := s.p.Run(adminapi.OpPutUpstream, s.next); err != nil {
+		return err
+	}
+	if err := s.noteDroppedHeaders(); err != nil {
+		return err
+	}
+	return s.removeUnused()
+}
+
+// readOld reads the upstream that the request replaces. It reports a conflict before any step contacts a server.
+func (s *upstreamSave) readOld() (err error) {
+	if err := record.ValidAlias(s.next.Alias); err != nil {
+		return err
+	}
+	ctx, c := s.p.Ctx, s.p.NewCall()
+	s.old, err = s.h.restoreUpstreamURLs(ctx, c, s.next)
+	if err != nil {
+		return err
+	}
+	if s.old.Revision != s.next.IfMatch {
+		return s.p.Run(adminapi.OpPutUpstream, s.next) // the draft rejects it
+	}
+	return selectRunner(ctx, c, s.next)
+}
+
+func (s *upstreamSave) note(format string, args ...any) {
+	s.report.Notes = append(s.report.Notes, fmt.Sprintf(format, args...))
+}
+
+// isOwn reports whether credential has a name of the given kind for this upstream.
+func (s *upstreamSave) isOwn(kind ownsecret.Kind, credential string) bool {
+	return kind.Is(s.next.Alias, credential)
+}
+
+// usedBefore reports whether the stored upstream refers to a credential.
+func (s *upstreamSave) usedBefore(credential string) bool {
+	return slices.Contains(s.old.References(), credentialID(credential))
+}
+
+func credentialID(name string) record.ObjectID {
+	return record.ObjectID{Kind: record.KindCredential, Name: name}
+}
+
+// nameFor returns the name under which the upstream's credential of a kind is stored. That is its current name, or
+// else the usual one. The other name applies only if another object would be affected, or if isTaken says so.
+func (s *upstreamSave) nameFor(kind ownsecret.Kind, isTaken func(name string) (bool, error)) (string, error) {
+	names := kind.Names(s.next.Alias)
+	if s.usedBefore(names[1]) {
+		slices.Reverse(names)
+	}
+	for _, name := range names {
+		taken, err := s.hasOtherUsers(name)
+		if err == nil && !taken && isTaken != nil {
+			taken, err = isTaken(name)
+		}
+		if err != nil || !taken {
+			return name, err
+		}
+	}
+	return "", fault.New(fault.Conflict, "cannot store the secrets of %s: the credentials %s and %s are in use", s.next.Alias, names[0], names[1]).
+		WithHint("store them under another name with mcpraft credentials add, and refer to that credential")
+}
+
+// hasOtherUsers reports whether any object besides the upstream refers to a credential.
+func (s *upstreamSave) hasOtherUsers(credential string) (bool, error) {
+	users, err := s.p.View.Referrers(credentialID(credential))
+	self := record.ObjectID{Kind: record.KindUpstream, Name: s.next.Alias}
+	return slices.ContainsFunc(users, func(user record.ObjectID) bool { return user != self }), err
+}
+
+// credentialStep returns the request that creates or replaces a credential.
+func (s *upstreamSave) credentialStep(name string, content adminapi.NewCredential) (*adminapi.PutCredentialRequest, error) {
+	stored, err := operation.Optional(s.p.View.Credential(0, name))
+	if err != nil {
+		return nil, err
+	}
+	r := &adminapi.PutCredentialRequest{Name: name, NewCredential: content}
+	r.IfMatch = stored.Revision
+	r.Override = s.next.Override
+	return r, nil
+}
+
+// store writes a credential, and gives the upstream a new revision so that it is listed with the new values.
+// If unchanged is set, store only authorizes the write, because the comparison must not test a stranger's guess.
+func (s *upstreamSave) store(name string, content adminapi.NewCredential, unchanged bool) error {
+	r, err := s.credentialStep(name, content)
+	if err != nil {
+		return err
+	}
+	if unchanged {
+		return s.authorize(r)
+	}
+	s.next.NewRevision = true
+	return s.p.Run(adminapi.OpPutCredential, r)
+}
+
+// authorize checks that the caller is allowed to make the write r.
+func (s *upstreamSave) authorize(r *adminapi.PutCredentialRequest) error {
+	return s.p.RunWith(adminapi.OpPutCredential, r, func(context.Context, *operation.Call) error { return nil })
+}
+
+func (s *upstreamSave) planCertificate() error {
+	if s.given.Certificate == "" {
+		return nil
+	}
+	name, err := s.nameFor(ownsecret.Certificate, nil)
+	if err != nil {
+		return err
+	}
+	stored, err := operation.Optional(s.p.View.Credential(0, name))
+	if err != nil {
+		return err
+	}
+	if stored.Name != "" && !s.usedBefore(name) { // it can be the only copy of a private key
+		return fault.New(fault.Conflict, "cannot store the client certificate: credential %s already exists", name).
+			WithHint("use it with --client-credential %s, or remove it: mcpraft credentials rm %[1]s", name)
+	}
+	current, _ := s.h.Keys.Open(record.PurposeCredential, []byte(name), stored.Secret) // on error, it differs
+	s.next.ClientCredential = name
+	content := adminapi.NewCredential{Kind: record.CredentialCertificate, Secret: s.given.Certificate}
+	return atField("secrets.certificate", s.store(name, content, string(current) == s.given.Certificate))
+}
+
+// atField attributes the rejection of an invalid step to the part of the request that has caused the step.
+func atField(path string, err error) error {
+	if fault.Of(err) != fault.Invalid {
+		return err
+	}
+	return fault.As(err).Clone().AtField(path)
+}
+
+// removeUnused removes the own credentials that the upstream has stopped using.
+func (s *upstreamSave) removeUnused() error {
+	unused, err := unusedOwnCredentials(s.p, &s.old)
+	if err != nil {
+		return err
+	}
+	for _, name := range unused {
+		disconnects, err := s.confirmDisconnect(name)
+		if err != nil {
+			return err
+		}
+		removed, err := removeOwnCredential(s.p, name)
+		if err != nil {
+			return err
+		}
+		if !removed {
+			s.note("credential %s is no longer used, but you are not allowed to remove it", name)
+		}
+		if removed && disconnects {
+			s.report.Disconnected = true
+		}
+	}
+	return nil
+}
