@@ -137,7 +137,7 @@ standard error. A server that does not respond stays registered and is retried.`
 			}
 			err = a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				var old adminapi.Upstream
-				if len(program)+len(save.headers)+len(save.keyPair) > 0 || save.accounts != nil || more.ifRevision != 0 {
+				if len(program) > 0 || more.ifRevision != 0 {
 					if old, err = checkPut(ctx, c, args[0], more.ifRevision); err != nil {
 						return err
 					}

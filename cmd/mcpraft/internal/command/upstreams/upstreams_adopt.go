@@ -19,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
@@ -118,10 +119,12 @@ func (r *importRun) remove(ctx context.Context, alias string) error {
 	if err != nil {
 		return err
 	}
-	if _, _, err = r.c.RemoveUpstream(ctx, &adminapi.RemoveUpstreamRequest{WriteOptions: cli.IdempotentWrite(), Alias: alias}); err == nil {
-		removeUnusedResources(ctx, r.app, r.c, u, adminapi.UpstreamSpec{})
+	request := &adminapi.RemoveUpstreamRequest{WriteOptions: cli.IdempotentWrite(), Alias: alias, Credentials: true}
+	if _, _, err := r.c.RemoveUpstream(ctx, request); err != nil {
+		return err
 	}
-	return err
+	dropUnusedProgram(ctx, r.app, r.c, u, adminapi.UpstreamSpec{})
+	return nil
 }
 
 // urlDigestKey is the metadata key with which Adopt distinguishes URLs whose secrets the API masks.
@@ -139,7 +142,7 @@ func (r *importRun) identical(ctx context.Context, u adminapi.Upstream, from wor
 		if l.SetVariables(environmentOf(s)) != nil || !maps.Equal(l.Env, u.Env) || len(l.Secrets) == 0 {
 			return len(s.Env) == len(u.Env) && maps.Equal(l.Env, u.Env) && u.Credential == ""
 		}
-		return r.yes && isSealedAs(ctx, r.c, managedVariableNames(u.Alias), u.Credential, variablesCredential(l.Secrets))
+		return r.yes && ownsecret.Variables.Is(u.Alias, u.Credential) && isSealedAs(ctx, r.c, u.Credential, ownsecret.VariablesCredential(l.Secrets))
 	}
 	if s.URL == "" {
 		commands, _ := config.ReadCommands(r.file) // on error, no command is found
@@ -157,7 +160,19 @@ func (r *importRun) identical(ctx context.Context, u adminapi.Upstream, from wor
 		return u.Credential+u.SecretRef == ""
 	}
 	// The comparison sends the values to the cluster, which needs the user's consent unless it is local.
-	return (r.yes || r.file != "") && isSealedAs(ctx, r.c, managedCredentialNames(u.Alias), u.Credential, headerCredential(headers))
+	canCompare := r.yes || r.file != ""
+	return canCompare && ownsecret.Headers.Is(u.Alias, u.Credential) && isSealedAs(ctx, r.c, u.Credential, headerCredential(headers))
+}
+
+// isSealedAs reports whether a credential equals want. Secrets cannot be read back, but a dry run compares them
+// for a caller who is allowed to write them.
+func isSealedAs(ctx context.Context, c *adminapi.Client, credential string, want adminapi.NewCredential) bool {
+	plan, _, err := c.Apply(ctx, &adminapi.ApplyRequest{
+		DryRun: true, Adopt: true, Owner: "upstreams-set", // an owner without objects, which causes no other warning
+		Documents: []adminapi.Document{newDocument(record.KindCredential, credential, want.CredentialSpec, want.Secret)},
+	})
+	// A warning means that the secret was not compared.
+	return err == nil && len(plan.Warnings) == 0 && len(plan.Changes) == 1 && plan.Changes[0].Action == adminapi.PlanAdopt
 }
 
 // serverNameKey is the metadata key with the name of a server that runs in its clients, if the alias differs.

@@ -147,9 +147,8 @@ func changeCacheRules(ctx context.Context, c *adminapi.Client, alias string, nam
 		if slices.Equal(rules, u.Cache) {
 			return rules, nil
 		}
-		r := &adminapi.PutUpstreamRequest{WriteOptions: cli.IdempotentWrite(), Alias: alias, UpstreamSpec: u.UpstreamSpec}
-		r.IfMatch, r.Cache = u.Revision, rules
-		if _, _, err = c.PutUpstream(ctx, r); fault.Of(err) != fault.Precondition || try == maxCacheTries {
+		_, _, err = patchUpstream(ctx, c, alias, &adminapi.UpstreamSpec{Cache: u.Cache}, &adminapi.UpstreamSpec{Cache: rules}, u.Revision)
+		if fault.Of(err) != fault.Precondition || try == maxCacheTries {
 			return rules, err
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/server/admin"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 )
 
 // upstreamOf returns the upstream for a server, and the headers to seal in its credential.
@@ -119,7 +120,7 @@ var visibleASCII = regexp.MustCompile(`[!-~]`)
 func documentsOf(alias string, s clientfile.Named) (documents []adminapi.Document) {
 	spec, headers := upstreamOf(alias, s)
 	if len(headers) > 0 {
-		spec.Credential = managedCredentialNames(alias)[0]
+		spec.Credential = ownsecret.Headers.Name(alias)
 		c := headerCredential(headers)
 		documents = append(documents, newDocument(record.KindCredential, spec.Credential, c.CredentialSpec, visibleASCII.ReplaceAllString(c.Secret, "x")))
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 )
 
@@ -62,7 +63,7 @@ func (r *importRun) importPackage(ctx context.Context, s clientfile.Named, writt
 			return r.skipPackage(i, err)
 		}
 		if i.Result = "added"; names != "" {
-			i.Credential = managedVariableNames(i.Alias)[0]
+			i.Credential = ownsecret.Variables.Name(i.Alias)
 			i.Reason = "sealed the value of " + names + " as credential " + i.Credential
 		}
 		return nil

@@ -23,8 +23,8 @@ func (i *apiImport) readCredential(spec *adminapi.UpstreamSpec) error {
 		return nil
 	}
 	return i.app.WithClient(i.cmd, func(ctx context.Context, c *adminapi.Client) error {
-		fixed, _ := readHeaders(ctx, c, spec.HeaderCredential) // on error, the node checks them
-		if i.fixedHeaders = fixed.kept; spec.Credential == "" {
+		i.fixedHeaders, _ = sealedHeaders(ctx, c, spec.HeaderCredential) // on error, the node checks them
+		if spec.Credential == "" {
 			return nil
 		}
 		stored, _, err := c.Credential(ctx, &adminapi.CredentialRequest{Name: spec.Credential})
@@ -140,4 +140,11 @@ func adviceFor(scheme openapi.Scheme) string {
 		return "use --client-cert FILE --client-key FILE"
 	}
 	return "if you have a fixed token, use --header"
+}
+
+func orList(list, otherwise []string) []string {
+	if len(list) > 0 {
+		return list
+	}
+	return otherwise
 }

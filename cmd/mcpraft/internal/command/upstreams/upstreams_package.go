@@ -16,11 +16,9 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 )
-
-// managedVariableNames is like managedCredentialNames, for the variables of a package.
-func managedVariableNames(alias string) []string { return []string{"env-" + alias, "env2-" + alias} }
 
 // runsPackage reports whether the nodes will install the server. A local cluster runs an npx or uvx line as it
 // is, unless the command names a runner or prints a document.
@@ -34,10 +32,6 @@ func (s *upstreamSave) convertProgram(cmd *cobra.Command, spec *adminapi.Upstrea
 	if s.launch = cmp.Or(s.launch, serverentry.NewLaunch()); len(s.program) > 0 {
 		if s.launch, err = serverentry.ParseLaunch(s.program); err != nil {
 			return err
-		}
-		if s.keep && spec.Package != "" && spec.Credential+spec.HeaderCredential != "" && !s.launch.IsVersionOf(spec) {
-			return fault.New(fault.Conflict, "cannot give the secrets of %s to another package", s.alias).
-				WithHint("to replace the upstream and all of its settings, use mcpraft upstreams add %s with --if-revision", s.alias)
 		}
 		cli.SetIf(&spec.Command, "", spec.Package == "" && !cmd.Flags().Changed("command")) // a fixed command is no runner
 		s.launch.Describe(spec)
@@ -98,70 +92,29 @@ func sealedVariables(ctx context.Context, c *adminapi.Client, credential string)
 	return stored.Variables, err
 }
 
-func variablesCredential(secrets map[string]string) adminapi.NewCredential {
-	names := slices.Sorted(maps.Keys(secrets))
-	return adminapi.NewCredential{
-		Kind: record.CredentialVariables, Variables: names,
-		Secret: strings.Join(cli.Map(names, func(name string) string { return record.VariableLine(secrets[name]) }), "\n"),
+// addVariables adds the variables of the command to secrets. Those that refer to a stored variable become public.
+func (s *upstreamSave) addVariables(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec, secrets *adminapi.UpstreamSecrets) error {
+	if len(s.env) > 0 {
+		credential := *variablesField(spec)
+		if s.keep && old.Package != "" && (old.PersonalEnv == "") != (spec.PersonalEnv == "") { // the node moves them to the other field
+			credential = *variablesField(old)
+		}
+		stored, err := sealedVariables(ctx, c, credential)
+		if err != nil {
+			return err
+		}
+		if err := s.launch.SetVariables(s.env, append(stored, spec.PersonalEnv)...); err != nil {
+			return err
+		}
+		maps.Copy(spec.Env, s.launch.Env)
 	}
-}
-
-// nextVariables returns the credential that spec needs, with the stored values that stay, and names it in spec.
-// It returns nil if no credential must be written.
-func (s *upstreamSave) nextVariables(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) (*adminapi.NewCredential, error) {
-	managed, current := managedVariableNames(s.alias), *variablesField(spec)
-	if was := *variablesField(old); s.keep && old.Package != "" && (old.PersonalEnv == "") != (spec.PersonalEnv == "") {
-		spec.HeaderCredential, current = "", was // they move to the other field
-	}
-	field := variablesField(spec)
-	if *field = current; len(s.env)+len(s.unsetEnv) == 0 && s.launch.Package == "" {
-		return nil, nil
-	}
-	stored, err := sealedVariables(ctx, c, current)
-	if err := cmp.Or(err, s.launch.SetVariables(s.env, append(stored, spec.PersonalEnv)...)); err != nil {
-		return nil, err
-	}
-	maps.Copy(spec.Env, s.launch.Env) // those that refer to a stored variable
-	kept := slices.DeleteFunc(slices.Clone(stored), func(name string) bool {
-		isUsed := func(arg string) bool { return strings.Contains(arg, serverentry.Reference(name)) }
-		return s.replacesVariable(name) || strings.HasPrefix(name, serverentry.ArgumentPrefix) && !slices.ContainsFunc(spec.Args, isUsed)
-	})
-	next := variablesCredential(s.launch.Secrets)
-	switch {
-	case len(next.Variables) == 0 && len(kept) == len(stored):
-		return nil, nil
-	case current != "" && !slices.Contains(managed, current):
-		return nil, fault.New(fault.Invalid, "cannot seal the variables %s: %s takes its variables from credential %s", strings.Join(next.Variables, ", "), s.alias, current).
-			WithHint("store all of them with mcpraft credentials add %s --variable NAME --value-file FILE, and refer to a secret in an argument as '${NAME}'", current)
-	case len(next.Variables)+len(kept) == 0:
-		*field = ""
-		return nil, nil
-	case len(kept) > 0:
-		next.Variables, next.KeepFrom = append(next.Variables, kept...), []string{current}
-	case isSealedAs(ctx, c, managed, current, next):
-		return nil, nil
-	}
-	*field = spareName(managed, *variablesField(old))
-	return &next, nil
-}
-
-// savePackage seals the variables of a package. It returns the revision of the credential that it has created.
-func (s *upstreamSave) savePackage(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) (created map[string]uint64, err error) {
-	if spec.Command == "" && spec.PersonalEnv != "" { // personal keys are bound to the runner
-		if spec.Command, err = runnerOf(ctx, c, spec.Package); err != nil {
-			return nil, err
+	secrets.Variables = s.launch.Secrets
+	for _, name := range s.unsetEnv {
+		if _, wasPublic := old.Env[name]; !wasPublic {
+			secrets.RemoveVariables = append(secrets.RemoveVariables, name)
 		}
 	}
-	next, err := s.nextVariables(ctx, c, old, spec)
-	if next == nil {
-		return nil, err
-	}
-	name := *variablesField(spec)
-	revision, err := createCredential(ctx, c, name, *next)
-	if err != nil {
-		return nil, err
-	}
-	return map[string]uint64{name: revision}, nil
+	return nil
 }
 
 // runnerOf returns the runner that a node would select for a package.
@@ -193,12 +146,12 @@ func (s *upstreamSave) printVariables(spec *adminapi.UpstreamSpec) ([]adminapi.D
 	if len(s.launch.Secrets) == 0 {
 		return nil, nil
 	}
-	name, all := cmp.Or(*variablesField(spec), managedVariableNames(s.alias)[0]), maps.Clone(s.launch.Secrets)
+	name, all := cmp.Or(*variablesField(spec), ownsecret.Variables.Name(s.alias)), maps.Clone(s.launch.Secrets)
 	for _, kept := range slices.DeleteFunc(s.keptVariables, s.replacesVariable) {
 		all[kept] = ""
 	}
 	*variablesField(spec) = name
-	credential := adminapi.CredentialDocument{CredentialSpec: variablesCredential(all).CredentialSpec}
+	credential := adminapi.CredentialDocument{CredentialSpec: ownsecret.VariablesCredential(all).CredentialSpec}
 	credential.ValueFile = s.alias + "." + fingerprint(p.Unversioned(), credential.Variables) + ".secret" // never the file of another package
 	s.app.Note("write the values of these variables, one per line, to %s next to the document: %s", credential.ValueFile, strings.Join(credential.Variables, ", "))
 	return []adminapi.Document{documentOf(record.KindCredential, name, credential)}, nil

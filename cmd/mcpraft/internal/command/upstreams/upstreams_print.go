@@ -2,6 +2,7 @@ package upstreams
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -10,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/manifest"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 )
 
 // print writes the upstream as documents for apply, and saves nothing. Headers become a credential
@@ -31,14 +33,14 @@ func (s *upstreamSave) print(cmd *cobra.Command, spec adminapi.UpstreamSpec) err
 		}
 	}
 	if len(s.headers) > 0 {
-		name := managedCredentialNames(s.alias)[0]
+		name := ownsecret.Headers.Name(s.alias)
 		switch {
 		case !s.hasOtherCredential(&spec):
 			spec.Credential = name
 		case s.hasForeignHeaders(&spec):
-			return s.errForeignHeaders(&spec)
+			return cli.UsageError(cmd, errors.New("--print cannot be used with both --header and --header-credential: declare all headers in that credential"))
 		default:
-			name = managedFixedNames(s.alias)[0]
+			name = ownsecret.FixedHeaders.Name(s.alias)
 			spec.HeaderCredential = name
 		}
 		credential := adminapi.CredentialDocument{CredentialSpec: headerCredential(s.headers).CredentialSpec, ValueFile: cli.FirstNonEmpty(s.secretFile, name+".secret")}
@@ -46,8 +48,12 @@ func (s *upstreamSave) print(cmd *cobra.Command, spec adminapi.UpstreamSpec) err
 		s.app.Note("write the values of these headers, one per line, to %s next to the document: %s", credential.ValueFile, credential.Header)
 	}
 	if s.accounts != nil {
-		spec.Credential = managedAccountNames(s.alias)[0]
-		login, err := s.accounts.credential(s.alias, &spec, &adminapi.Credential{Login: new(adminapi.LoginSpec)})
+		spec.Credential = ownsecret.Login.Name(s.alias)
+		change, err := s.accounts.change(spec.Transport)
+		if err != nil {
+			return err
+		}
+		login, err := ownsecret.LoginCredential(change, s.alias, &spec, adminapi.CredentialSpec{Login: new(adminapi.LoginSpec)})
 		if err != nil {
 			return err
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
@@ -80,7 +81,8 @@ func (r *importRun) replace(ctx context.Context, a mcpconn.Adoption) error {
 	}
 	ctx = context.WithoutCancel(ctx)
 	if err == nil {
-		removeUnusedResources(ctx, r.app, r.c, old, spec)
+		dropUnusedProgram(ctx, r.app, r.c, old, spec)
+		r.dropHeaders(ctx, &old, &spec)
 		return nil
 	}
 	var undone error
@@ -94,9 +96,22 @@ func (r *importRun) replace(ctx context.Context, a mcpconn.Adoption) error {
 	if undone != nil {
 		r.app.Note("cannot change upstream %s back: %s", alias, undone)
 	} else if !hadProgram {
-		removeUnusedResources(ctx, r.app, r.c, adminapi.Upstream{Alias: alias, UpstreamSpec: spec}, old.UpstreamSpec)
+		dropUnusedProgram(ctx, r.app, r.c, adminapi.Upstream{Alias: alias, UpstreamSpec: spec}, old.UpstreamSpec)
 	}
 	return err
+}
+
+// dropHeaders removes the headers that an import has sealed for old, unless now uses them. They must outlast
+// the replacement until its test has passed.
+func (r *importRun) dropHeaders(ctx context.Context, old *adminapi.Upstream, now *adminapi.UpstreamSpec) {
+	name := old.Credential
+	if name == now.Credential || !ownsecret.Headers.Is(old.Alias, name) || isDeclared(ctx, r.c, record.KindCredential, name) {
+		return
+	}
+	_, _, err := r.c.RemoveCredential(ctx, &adminapi.RemoveCredentialRequest{WriteOptions: cli.IdempotentWrite(), Name: name})
+	if err != nil {
+		r.app.Note("cannot remove credential %s: %s", name, fault.As(err).Message)
+	}
 }
 
 func (r *importRun) put(ctx context.Context, alias string, spec adminapi.UpstreamSpec, ifRevision uint64) (revision uint64, err error) {

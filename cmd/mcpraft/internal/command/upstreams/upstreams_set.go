@@ -1,7 +1,9 @@
 package upstreams
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 )
 
 func newUpstreamsSetCommand(a *cli.App) *cobra.Command {
@@ -178,11 +181,11 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 		case flag == "header" && single:
 			save.unsetHeaders = append(save.unsetHeaders, key)
 		case flag == "header": // without fixed headers, it also removes a stored credential
-			isOwn, isLogin := slices.Contains(managedCredentialNames(save.alias), u.Credential), slices.Contains(managedAccountNames(save.alias), u.Credential)
+			isOwn, isLogin := ownsecret.Headers.Is(save.alias, u.Credential), ownsecret.Login.Is(save.alias, u.Credential)
 			cli.SetIf(&u.Credential, "", isOwn || !isLogin && u.HeaderCredential == "" && !save.unsetAllHeaders)
 			u.HeaderCredential, save.unsetAllHeaders = "", true
 		case flag == "login", flag == "personal-key":
-			cli.SetIf(&u.Credential, "", slices.Contains(managedAccountNames(save.alias), u.Credential))
+			cli.SetIf(&u.Credential, "", ownsecret.Login.Is(save.alias, u.Credential))
 		case name == "omit-resource": // the same as --omit-resource=false
 		case flag == "resource":
 			return cli.UsageError(cmd, errors.New("cannot unset --resource; to send no resource, use --omit-resource"))
@@ -211,29 +214,44 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 	return err
 }
 
-// edit reads the upstream, applies fields and saves it. It retries after a concurrent change,
-// unless ifRevision is set.
+// edit reads the upstream, applies fields and saves those that have changed. ifRevision can be 0.
 func (s *upstreamSave) edit(ctx context.Context, c *adminapi.Client, ifRevision uint64, fields func(*adminapi.UpstreamSpec) error) (done cli.Change, now adminapi.UpstreamSpec, err error) {
-	for {
-		old, info, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: s.alias})
-		if err == nil && ifRevision != 0 {
-			_, err = cli.DryRunChange("upstream "+s.alias, old.Revision, ifRevision, info, nil)
-		}
-		if err != nil {
-			return done, now, err
-		}
-		now = old.UpstreamSpec
-		now.Metadata = maps.Clone(now.Metadata)
-		err = errors.Join(fields(&now), s.checkProgramWritable(&now))
-		if err != nil {
-			return done, now, err
-		}
-		s.carryHeaders = !s.unsetAllHeaders
-		done, err = s.put(ctx, c, old, now, old.Revision)
-		if fault.Of(err) != fault.Precondition || ifRevision != 0 {
-			return done, now, err
-		}
+	old, info, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: s.alias})
+	if err == nil && ifRevision != 0 {
+		_, err = cli.DryRunChange("upstream "+s.alias, old.Revision, ifRevision, info, nil)
 	}
+	if err != nil {
+		return done, now, err
+	}
+	now, err = cloneSpec(&old.UpstreamSpec)
+	if err != nil {
+		return done, now, err
+	}
+	if err := errors.Join(fields(&now), s.checkProgramWritable(&now)); err != nil {
+		return done, now, err
+	}
+	if derivesLists(&old.UpstreamSpec, &now) {
+		ifRevision = old.Revision
+	}
+	done, err = s.put(ctx, c, old, now, ifRevision)
+	return done, now, err
+}
+
+// cloneSpec returns a copy of spec that shares nothing with it.
+func cloneSpec(spec *adminapi.UpstreamSpec) (clone adminapi.UpstreamSpec, err error) {
+	text, err := json.Marshal(spec)
+	if err != nil {
+		return clone, err
+	}
+	err = json.Unmarshal(text, &clone)
+	return clone, err
+}
+
+// derivesLists reports whether now changes a list that is computed from the stored one. A patch replaces
+// the whole list, so it must not follow a concurrent change.
+func derivesLists(old, now *adminapi.UpstreamSpec) bool {
+	sameOperation := func(a, b json.RawMessage) bool { return bytes.Equal(a, b) }
+	return !slices.Equal(old.Weights, now.Weights) || !slices.EqualFunc(old.Operations, now.Operations, sameOperation)
 }
 
 // checkProgramWritable returns an error if the requested program or variables cannot be written for

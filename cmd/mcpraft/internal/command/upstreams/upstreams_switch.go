@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -43,20 +42,13 @@ func newUpstreamsSwitchCommand(a *cli.App, on bool) *cobra.Command {
 // switchUpstream enables or disables an upstream. It preserves all other fields, including
 // concurrent changes.
 func switchUpstream(ctx context.Context, a *cli.App, c *adminapi.Client, alias string, on bool) (_ upstreamChange, changed bool, _ error) {
-	for {
-		u, info, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
-		if err != nil || u.Disabled == !on {
-			return upstreamChange{alias, cli.Change{Revision: u.Revision, Index: info.Index, Timeline: info.Timeline}}, false, err
-		}
-		u.Disabled = !on
-		r := &adminapi.PutUpstreamRequest{WriteOptions: cli.IdempotentWrite(), Alias: alias, UpstreamSpec: u.UpstreamSpec}
-		r.IfMatch = u.Revision
-		receipt, info, err := c.PutUpstream(ctx, r)
-		if err == nil && !on {
-			noteAll(a, u.Dependents.Warnings)
-		}
-		if fault.Of(err) != fault.Precondition {
-			return upstreamChange{alias, cli.NewChange(receipt, info)}, true, err
-		}
+	u, info, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
+	if err != nil || u.Disabled == !on {
+		return upstreamChange{alias, cli.Change{Revision: u.Revision, Index: info.Index, Timeline: info.Timeline}}, false, err
 	}
+	receipt, info, err := patchUpstream(ctx, c, alias, &adminapi.UpstreamSpec{Disabled: on}, &adminapi.UpstreamSpec{Disabled: !on}, 0)
+	if err == nil && !on {
+		noteAll(a, u.Dependents.Warnings)
+	}
+	return upstreamChange{alias, cli.NewChange(receipt, info)}, true, err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 )
 
@@ -68,7 +69,11 @@ func (in *installation) runUpgrade(ctx context.Context, c *adminapi.Client, to s
 	if in.old, _, err = c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias}); err != nil {
 		return err
 	}
-	in.spec, in.save.keep = in.old.UpstreamSpec, true
+	in.save.keep = true
+	in.spec, err = cloneSpec(&in.old.UpstreamSpec)
+	if err != nil {
+		return err
+	}
 	hasEntry := in.old.Origin != nil || in.old.Package == ""
 	if hasEntry {
 		if err := in.loadVersion(ctx, c, to); err != nil {
@@ -153,11 +158,11 @@ func (in *installation) upgradeRemote(ctx context.Context, c *adminapi.Client) e
 	}
 	in.describeCredential(ctx, c)
 	var sealedIn []*string // the fields of in.spec that name the upstream's own headers
-	if slices.Contains(managedCredentialNames(old.Alias), old.Credential) {
+	if ownsecret.Headers.Is(old.Alias, old.Credential) {
 		sealedIn = append(sealedIn, &in.spec.Credential)
 	}
 	bare := record.Upstream{Transport: old.Transport, URL: old.URL, Balance: old.Balance, Credential: old.Credential}
-	if slices.Contains(managedFixedNames(old.Alias), old.HeaderCredential) {
+	if ownsecret.FixedHeaders.Is(old.Alias, old.HeaderCredential) {
 		sealedIn, bare.HeaderCredential = append(sealedIn, &in.spec.HeaderCredential), old.HeaderCredential
 	}
 	settings := bare.Compare(new(old.Record(old.Alias)))
@@ -210,11 +215,11 @@ func (in *installation) completeURL(ctx context.Context) error {
 func (in *installation) retainHeaders(ctx context.Context, c *adminapi.Client, sealedIn []*string) error {
 	var sealed []string
 	for _, credential := range sealedIn {
-		stored, err := readHeaders(ctx, c, *credential)
+		names, err := sealedHeaders(ctx, c, *credential)
 		if err != nil {
 			return err
 		}
-		sealed = append(sealed, stored.kept...)
+		sealed = append(sealed, names...)
 	}
 	in.options.Supplied = sealed
 	if err := in.replan(); err != nil {
