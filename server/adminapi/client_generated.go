@@ -1143,6 +1143,8 @@ func (c *Client) SignOut(ctx context.Context, r *SignOutRequest) (SignedOut, Inf
 	return call[SignedOut](ctx, c, r)
 }
 
+func (*PreviewRequest) op() Op { return OpPreview }
+
 func (*ApplyRequest) op() Op { return OpApply }
 
 // Apply calls the operation config.apply.

@@ -80,8 +80,6 @@ func (p *Preview) Err() error {
 	return p.Rejection.fault(fault.Parse(p.Rejection.Code))
 }
 
-func (*PreviewRequest) op() Op { return OpPreview }
-
 // About returns the resource that the request applies to.
 func (*PreviewRequest) About() Resource { return own }
 

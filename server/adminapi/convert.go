@@ -4,89 +4,11 @@ import (
 	"cmp"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/text/notation"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
 )
 
 // The functions in this file convert stored records to the form used in API responses and audit
 // events. The results contain no secrets.
-
-// UpstreamOf converts a stored upstream to its API form and redacts any secrets in its URLs, metadata and
-// origin. Writing a redacted value back unchanged preserves the stored value.
-func UpstreamOf(u *record.Upstream) Upstream {
-	return Upstream{
-		Alias:          u.Alias,
-		Transport:      u.Transport,
-		URL:            redact.Listed(u.URL),
-		Command:        u.Command,
-		SessionMode:    u.SessionMode,
-		Files:          u.Files,
-		RequestTimeout: Duration(u.RequestTimeout),
-		SecretRef:      u.SecretRef,
-		Credential:     u.Credential,
-		Recovery:       u.Recovery,
-		Failover:       Duration(u.FailoverTimeout),
-		FallbackURLs:   listedURLs(u.FallbackURLs),
-		Balance:        u.Balance,
-		Weights:        u.Weights,
-		HealthCheck: HealthCheck{
-			Interval:  Duration(u.HealthCheck.Interval),
-			Timeout:   Duration(u.HealthCheck.Timeout),
-			Threshold: u.HealthCheck.Threshold,
-		},
-		Pool: Pool{
-			Size:        u.Pool.Size,
-			MaxOverflow: u.Pool.MaxOverflow,
-			KeepAlive:   Duration(u.Pool.KeepAlive),
-			Timeout:     Duration(u.Pool.Timeout),
-		},
-		Disabled: u.Disabled,
-		Metadata: redact.Metadata(u.Metadata),
-		Pin:      u.Pin,
-		Plain:    u.Plain,
-		Cache:    cacheRulesOf(u.Cache),
-
-		ProtocolVersion:  u.ProtocolVersion,
-		HostHeader:       u.HostHeader,
-		ServerName:       u.ServerName,
-		ServerCA:         u.ServerCA,
-		ClientCredential: u.ClientCredential,
-		RequireSandbox:   u.RequireSandbox,
-		IdentityHeader:   u.IdentityHeader,
-		ForwardHeaders:   u.ForwardHeaders,
-		Origin:           listedOrigin(u),
-		MaxResult:        notation.Size(u.MaxResult),
-		OpenAPI:          openAPISourceOf(u.OpenAPI),
-		OperationsDigest: u.Operations.Digest,
-
-		WithholdIncompatible: u.WithholdIncompatible,
-		HeaderCredential:     u.HeaderCredential,
-		EventWebhooks:        u.EventWebhooks,
-		Overrides:            u.Overrides,
-		Created:              TimeOf(u.Created.Time()),
-		Updated:              TimeOf(u.Updated.Time()),
-		Revision:             u.Revision,
-
-		RestartRequests: u.RestartRequests,
-		URLSwitches:     redact.Switches(u.URLs()...),
-	}.withPackage(u.Package)
-}
-
-func listedOrigin(u *record.Upstream) *record.UpstreamOrigin {
-	if u.Origin == nil {
-		return nil
-	}
-	listed := *u.Origin
-	listed.Inputs = redact.Inputs(listed.Inputs, u.URL)
-	return &listed
-}
-
-func listedURLs(stored []string) (listed []string) {
-	for _, address := range stored {
-		listed = append(listed, redact.Listed(address))
-	}
-	return listed
-}
 
 // CredentialOf converts a stored credential to its API form, without the secret.
 func CredentialOf(c *record.Credential) Credential {

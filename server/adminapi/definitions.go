@@ -1096,11 +1096,16 @@ var definitions = []definition{
 		request:   new(SignOutRequest),
 		result:    SignedOut{},
 	},
-	// Show what a change would destroy or weaken, and change nothing.
+	// Show what a change would destroy or weaken, or why it would be rejected.
+	//
+	// The node changes nothing, runs no trial and contacts no server. The request needs the same
+	// permissions as the change.
 	{
 		Operation: Operation{OpPreview, "config.preview", http.MethodPost, "/v1/preview", false},
 		tag:       "configuration",
-		media:     "application/json",
+		request:   new(PreviewRequest),
+		result:    Preview{},
+		traits:    ownMethod,
 	},
 	// Make the configuration match documents, atomically, or return the plan for doing so.
 	//

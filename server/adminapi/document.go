@@ -123,7 +123,7 @@ type TokenDocument struct {
 	// The hash that mcpraft token create --offline prints.
 	//
 	// It is TokenHashPrefix and the SHA-256 of the token's text, in hex.
-	Hash string `json:"hash,omitempty" title:"Token hash" schema:"writeOnly" impact:"known"`
+	Hash string `json:"hash,omitempty" title:"Token hash" schema:"secret" impact:"known"`
 
 	// Use the secret that the cluster already stores.
 	KeepSecret bool `json:"keep_secret,omitempty" title:"Keep the stored secret" impact:"known"`
@@ -179,7 +179,7 @@ type HidingRule struct {
 	// It can also be a tool name at /mcp.
 	Of string `json:"of" title:"Tools"`
 
-	// Show tools that an earlier rule hides.
+	// Shows tools that an earlier rule hides.
 	Show bool `json:"show,omitempty" title:"Show"`
 }
 

@@ -46,7 +46,7 @@ func (a *api) checkOpMethods() error {
 	scope := a.pkg.Scope()
 	for _, name := range scope.Names() {
 		declared, ok := scope.Lookup(name).(*types.TypeName)
-		if !ok || !declared.Exported() {
+		if !ok || !declared.Exported() || types.IsInterface(declared.Type()) {
 			continue
 		}
 		if method, _, _ := types.LookupFieldOrMethod(declared.Type(), true, a.pkg, "op"); method != nil {

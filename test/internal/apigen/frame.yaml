@@ -82,9 +82,9 @@ tags:
     description: >-
       A write to an object that files declare is a conflict, unless it is an emergency action or has
       the header `Mcpraft-Override: true`. See docs/guides/apply.md. A kind that has no routes of its
-      own on this page has PUT, GET and DELETE at /v1/PLURAL/{name}, and a list at /v1/PLURAL. They
+      own on this page has PUT, PATCH, GET and DELETE at /v1/PLURAL/{name}, and a list at /v1/PLURAL. They
       work like the routes of /v1/limits. The body of PUT is the spec, and responses have the fields
-      name, spec, created, updated and revision. An update replaces the whole object. A client can
+      name, spec, created, updated and revision. A PUT replaces the whole object. A client can
       state the cluster version that it was written for in the header `Mcpraft-Client-Version`. An
       update or an apply is then invalid if the stored object has a value in a newer field. A
       request without the header knows every field.

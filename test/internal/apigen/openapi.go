@@ -74,17 +74,26 @@ func (s *schemaSet) operation(o *operation) mapping {
 
 // patch describes the PATCH form of a PUT.
 func (s *schemaSet) patch(o *operation) mapping {
-	described := s.operation(o)
-	described.set("operationId", strings.Replace(o.name, ".put", ".patch", 1))
-	described.set("summary", "Change some fields, and retain the others.")
-	described.set("description", "This is a form of `"+o.name+"`, and requires the same permission. The node merges the "+
-		"body into the stored object. Without If-Match, it repeats the merge after a concurrent change.")
+	put := s.operation(o)
+	described := mapping{
+		{"operationId", strings.Replace(o.name, ".put", ".patch", 1)},
+		{"tags", put.get("tags")},
+		{"summary", "Change some fields, and retain the others."},
+		{"description", "This is a form of `" + o.name + "`, and requires the same permission. The node merges the " +
+			"body into the stored object. Without If-Match, it repeats the merge after a concurrent change."},
+	}
+	parameters, _ := put.get("parameters").([]any)
+	if !o.traits["conditional"] {
+		parameters = append(parameters, reference("parameters", "IfMatch"))
+	}
+	described.set("parameters", parameters)
 	body := mapping{
 		{"type", "object"},
 		{"description", "A JSON merge patch (RFC 7396) of the body of `" + o.name + "`. A null removes a field."},
 		{"additionalProperties", true},
 	}
 	described.set("requestBody", mapping{{"required", true}, {"content", content(patchType, body)}})
+	described.set("responses", put.get("responses"))
 	return described
 }
 

@@ -4,6 +4,7 @@ import (
 	"go/constant"
 	"go/types"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -76,13 +77,17 @@ func (a *api) translate(paragraph string, scope types.Type, own string) string {
 	})
 }
 
+// products lists names that are also the names of fields.
+var products = []string{"AuthZEN", "OAuth", "OpenAPI"}
+
 // isPlainWord reports whether a word that could name a field is probably English: an abbreviation such as
-// URL, or the first word of a sentence. A field's own name is a name if it starts the comment.
+// URL, a product, or the first word of a sentence unless it reads like the subject.
 func isPlainWord(before, word, after, own string) bool {
 	if strings.HasPrefix(word, "[") || strings.Contains(word, ".") {
 		return false
 	}
-	if word == strings.ToUpper(word) || word[1:] == strings.ToUpper(word[1:len(word)-1])+"s" {
+	singular := strings.TrimSuffix(word, "s")
+	if singular == strings.ToUpper(singular) || slices.Contains(products, word) {
 		return true
 	}
 	compound := strings.ContainsFunc(word[1:], unicode.IsUpper)
@@ -91,8 +96,11 @@ func isPlainWord(before, word, after, own string) bool {
 		return false
 	}
 	next, _, _ := strings.Cut(strings.TrimPrefix(after, " "), " ")
-	isSubject := strings.HasSuffix(next, "s") && (word == own || next == "is" || next == "has" || next == "holds")
-	return !isSubject
+	if word == own {
+		isSubject := strings.HasSuffix(next, "s") || next == "and" || next == ","
+		return !isSubject
+	}
+	return !slices.Contains([]string{"is", "has", "holds"}, next)
 }
 
 // publicForm returns the form of a Go name that API users know, or the name itself.

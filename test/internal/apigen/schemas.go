@@ -180,6 +180,8 @@ func (s *schemaSet) ofField(f field) mapping {
 		case "required", "optional", "nullable", "readOnlyInForms":
 		case "readOnly", "writeOnly":
 			schema.set(key, true)
+		case "secret":
+			schema.set("writeOnly", true)
 		case "minItems", "maxItems":
 			schema.set(key, number(value))
 		case "minimum", "maximum", "maxLength":

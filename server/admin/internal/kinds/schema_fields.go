@@ -34,7 +34,7 @@ func annotate(s *jsonschema.Schema, t reflect.Type, readOnly bool) {
 		p.Title = field.Tag.Get("title")
 		p.Description = cmp.Or(fieldHelp[key], p.Description)
 		p.ReadOnly = readOnly || slices.Contains(options, "readOnly") || slices.Contains(options, "readOnlyInForms")
-		p.WriteOnly = slices.Contains(options, "writeOnly")
+		p.WriteOnly = slices.Contains(options, "secret")
 		p.Default = defaultOf(field, p)
 		scalar := cmp.Or(p.Items, p)
 		for _, value := range valuesOf(key, field) {
