@@ -68,8 +68,8 @@ func TestLoginsStayWithTheirServer(t *testing.T) {
 
 		c.Says(0, "upstreams add desk"+first+" --login personal --server-ca host.crt")
 		ann.Connect("desk")
-		c.Says(0, "upstreams rm desk --dry-run", "would disconnect the accounts")
-		c.Says(2, "upstreams rm desk", "disconnect all of its accounts", "--yes")
+		c.Says(0, "upstreams rm desk --dry-run", "this disconnects", "at desk")
+		c.Says(2, "upstreams rm desk", "at desk", "will disconnect accounts", "--yes")
 		ann.Settles(t, "desk", `"text":"ann"`)
 		c.Says(0, "upstreams set desk --login personal --yes --url"+second, host.URL+"/second", "disconnected")
 		ann.Settles(t, "desk", "/connections/desk")

@@ -187,6 +187,7 @@ func (f *fakeCluster) handler(node string) http.Handler {
 	})
 	handle("DELETE /v1/credentials/{name}", true, f.removeCredential)
 	handle("POST /v1/apply", false, planImport)
+	handle("POST /v1/preview", false, func(*http.Request) (any, error) { return adminapi.Preview{}, nil })
 	f.fakeTokens(handle)
 	f.fakeVirtuals(handle)
 	f.fakeLimits(handle)

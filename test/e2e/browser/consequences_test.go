@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/test/internal/nodejs"
@@ -36,7 +37,9 @@ func TestDialogsSayWhatAChangeDestroysInABrowser(t *testing.T) {
 		prereq.Missing(t, "install Node.js 26")
 	}
 	config := filepath.Join(t.TempDir(), "more.yaml")
-	text := fmt.Sprintf("upstreams: {commands: {notes: {command: %q, args: [-e, %q], sandbox: {allow_partial: true}}}}", node, notesServer)
+	// An argument cannot contain a line break.
+	script := strings.Join(strings.Fields(notesServer), " ")
+	text := fmt.Sprintf("upstreams: {commands: {notes: {command: %q, args: [-e, %q], sandbox: {allow_partial: true}}}}", node, script)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -147,12 +147,6 @@ func (s *upstreamSave) readPinned(ctx context.Context, c *adminapi.Client) {
 	}
 }
 
-// removalDisconnects reports whether the removal of u can disconnect accounts. They stay if another
-// upstream uses their credential, as after a rename.
-func removalDisconnects(u *adminapi.Upstream) bool {
-	return ownsecret.Login.Is(u.Alias, u.Credential) && u.Dependents.Accounts
-}
-
 // loginFields returns the pinned settings of a login credential.
 func loginFields(c adminapi.Credential) [][2]string {
 	if c.Kind == record.CredentialExchange {

@@ -44,6 +44,5 @@ function Revert({ id }) {
 	const details = html`${plan.changes.slice(0, maxPlanned).map((c) => html`<${Difference} name=${[c.kind, c.name].filter(Boolean).join(' ')} before=${c.before} after=${c.after} planned />`)}
 		${plan.changes.length > maxPlanned && html`<small>To see all changes, add --dry-run to the command.</small>`}<${Warnings} of=${plan.warnings} />`;
 	return html`<${Confirm} title=${title} text="This changes ${plural(plan.changes.length, 'object')}, all at once." consequences=${plan.consequences} details=${details} button="Revert change"
-		danger=${plan.consequences?.some((c) => c.irreversible)}
 		command=${command('mcpraft', 'audit', 'revert', id)} run=${() => revert({ plan: plan.digest })} done="Reverted the change." />`;
 }

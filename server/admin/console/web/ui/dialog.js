@@ -138,6 +138,7 @@ export function Confirm({ title, text, details, button, danger, typeName, fields
 	const { busy, error, errors, submit } = useSubmit(values);
 	const blocker = useWriteBlocker();
 	const outlook = { consequences, ...usePreview(request) };
+	const isDangerous = danger || outlook.consequences?.some((consequence) => consequence.irreversible);
 	const isMistyped = !!typeName && typed !== typeName;
 	const isDisabled = busy || !!blocker || isMistyped || !!outlook.loading || !!outlook.rejection;
 	const onSubmit = (/** @type {Event} */ e) => {
@@ -159,6 +160,6 @@ export function Confirm({ title, text, details, button, danger, typeName, fields
 		${typeName && !outlook.rejection && html`<label class="field"><span>Type <b>${plain(typeName)}</b> to confirm</span><${Input} value=${typed} onChange=${setTyped} /></label>`}
 		${command && html`<${Code} text=${typeof command === 'string' ? command : command(values)} />`}
 		${error && html`<${ErrorBanner} error=${error} />`}
-		<${CloseButton} label="Cancel"><button class="btn ${danger ? 'danger' : 'primary'}" title=${blocker} disabled=${isDisabled}>${button}</button><//>
+		<${CloseButton} label="Cancel"><button class="btn ${isDangerous ? 'danger' : 'primary'}" title=${blocker} disabled=${isDisabled}>${button}</button><//>
 	</form><//>`;
 }
