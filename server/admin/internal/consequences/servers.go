@@ -22,7 +22,7 @@ func (c *comparison) compareUpstream(object *change) error {
 		return nil
 	}
 	if object.kind.Secret(c.Planner, object.before) != "" {
-		c.compareSecret(object, "a secret in the URLs or the metadata of server "+object.Name)
+		c.compareSecret(object, "a hidden value in the URLs or the metadata of server "+object.Name)
 	}
 	if object.after == nil {
 		if err := c.loseReview(object); err != nil {

@@ -1,8 +1,6 @@
 package consequences
 
 import (
-	"slices"
-
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
@@ -62,28 +60,42 @@ func (c *comparison) compareUpstreamTools(object *change, snapshot *catalog.Snap
 	if before.Disabled && object.readable {
 		return nil
 	}
+	if object.after != nil && !after.Disabled {
+		return c.compareOperations(object, before, after)
+	}
 	var served []*catalog.Item
 	if slice, ok := snapshot.Shown.Slice(object.Name); ok {
 		served = slice.Items(catalog.Tool)
 	}
-	if object.after == nil || after.Disabled {
-		c.loseServer(object, "server", c.visibleTools(served))
+	c.loseServer(object, "server", c.visibleTools(served))
+	return nil
+}
+
+// compareOperations adds the tools that a REST API loses. Only the next listing of an MCP server shows its tools.
+func (c *comparison) compareOperations(object *change, before, after *record.Upstream) error {
+	isREST := before.Transport == record.TransportREST && after.Transport == record.TransportREST
+	if !isREST || !object.readable || after.Operations == before.Operations {
 		return nil
 	}
-	if after.Transport != record.TransportREST || after.Operations == before.Operations {
-		// Only the next listing of an MCP server shows its tools.
-		return nil
+	old, err := c.Base.Operations(0, before)
+	if err != nil {
+		return err
 	}
-	operations, err := c.after.Operations(0, after)
+	next, err := c.after.Operations(0, after)
 	if err != nil {
 		return err
 	}
 	retained := make(map[string]bool)
-	for _, operation := range operations {
+	for _, operation := range next {
 		retained[operation.Name] = true
 	}
-	removed := slices.DeleteFunc(slices.Clone(served), func(tool *catalog.Item) bool { return retained[tool.Name] })
-	c.loseTools(object, "server", c.visibleTools(removed))
+	var lost items
+	for _, operation := range old {
+		if !retained[operation.Name] {
+			lost.addName(operation.Name)
+		}
+	}
+	c.loseTools(object, "server", lost)
 	return nil
 }
 
