@@ -118,40 +118,42 @@ func (g *cacheFlags) rules(cmd *cobra.Command) (rules []adminapi.CacheRule, err 
 	}
 }
 
-// maxCacheTries limits the attempts to update cache rules when the upstream changes concurrently.
-const maxCacheTries = 10
-
 // changeCacheRules sets or removes an upstream's cache rules without changing its other fields. It
 // returns the resulting rules.
-func changeCacheRules(ctx context.Context, c *adminapi.Client, alias string, named []adminapi.CacheRule, remove bool) ([]adminapi.CacheRule, error) {
-	for try := 1; ; try++ {
+func changeCacheRules(ctx context.Context, c *adminapi.Client, alias string, named []adminapi.CacheRule, remove bool) (rules []adminapi.CacheRule, err error) {
+	err = cli.RetryConflicts(0, func() error {
 		u, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
 		if err != nil {
-			return nil, err
+			return err
 		}
-		rules := append([]adminapi.CacheRule{}, u.Cache...) // never nil, which would mean "unchanged"
-		for _, r := range named {
-			i := slices.IndexFunc(rules, func(o adminapi.CacheRule) bool { return o.What == r.What && o.Name == r.Name })
-			switch {
-			case remove && i < 0:
-				return nil, fault.New(fault.NotFound, "upstream %s has no cache rule for %s", alias, strings.TrimSpace(r.What+" "+r.Name)).
-					WithHint("run the command without flags to list the rules, and use the name exactly as listed")
-			case remove:
-				rules = slices.Delete(rules, i, i+1)
-			case i < 0:
-				rules = append(rules, r)
-			default:
-				rules[i] = r
-			}
+		rules, err = editedCacheRules(&u, named, remove)
+		if err != nil || slices.Equal(rules, u.Cache) {
+			return err
 		}
-		if slices.Equal(rules, u.Cache) {
-			return rules, nil
-		}
-		_, _, err = patchUpstream(ctx, c, alias, &adminapi.UpstreamSpec{Cache: u.Cache}, &adminapi.UpstreamSpec{Cache: rules}, u.Revision)
-		if fault.Of(err) != fault.Precondition || try == maxCacheTries {
-			return rules, err
+		_, _, err = patchUpstream(ctx, c, alias, cli.FieldPatch{"cache": rules}, u.Revision)
+		return err
+	})
+	return rules, err
+}
+
+// editedCacheRules returns the rules of u with or without the named rules.
+func editedCacheRules(u *adminapi.Upstream, named []adminapi.CacheRule, remove bool) ([]adminapi.CacheRule, error) {
+	rules := append([]adminapi.CacheRule{}, u.Cache...)
+	for _, r := range named {
+		i := slices.IndexFunc(rules, func(o adminapi.CacheRule) bool { return o.What == r.What && o.Name == r.Name })
+		switch {
+		case remove && i < 0:
+			return nil, fault.New(fault.NotFound, "upstream %s has no cache rule for %s", u.Alias, strings.TrimSpace(r.What+" "+r.Name)).
+				WithHint("run the command without flags to list the rules, and use the name exactly as listed")
+		case remove:
+			rules = slices.Delete(rules, i, i+1)
+		case i < 0:
+			rules = append(rules, r)
+		default:
+			rules[i] = r
 		}
 	}
+	return rules, nil
 }
 
 // warnOfToolRules warns about rules that match no current tool. They are still saved, because the

@@ -43,7 +43,7 @@ func (r *importRun) importPackage(ctx context.Context, s clientfile.Named, writt
 	}
 	i.Target = l.Package
 	names := strings.Join(slices.Sorted(maps.Keys(l.Secrets)), ", ")
-	if _, err := runnerOf(ctx, r.c, l.Package); err != nil && fault.Of(err) != fault.Forbidden { // listing nodes needs another permission
+	if err := r.previewPackage(ctx, i.Alias, l.Package); err != nil {
 		return r.skipPackage(i, err)
 	}
 	switch {
@@ -68,6 +68,18 @@ func (r *importRun) importPackage(ctx context.Context, s clientfile.Named, writt
 		}
 		return nil
 	})
+}
+
+// previewPackage returns the error with which the node would reject a package, before the user is asked about its secrets.
+func (r *importRun) previewPackage(ctx context.Context, alias, name string) error {
+	preview, _, err := r.c.PreviewChange(ctx, &adminapi.PutUpstreamRequest{Alias: alias, Package: name})
+	if err == nil {
+		err = preview.Err()
+	}
+	if fault.Of(err) == fault.Forbidden { // a dry run needs no permission to write
+		return nil
+	}
+	return err
 }
 
 func (r *importRun) skipPackage(i *imported, err error) error {

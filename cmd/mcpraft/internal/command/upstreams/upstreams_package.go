@@ -117,25 +117,6 @@ func (s *upstreamSave) addVariables(ctx context.Context, c *adminapi.Client, old
 	return nil
 }
 
-// runnerOf returns the runner that a node would select for a package.
-func runnerOf(ctx context.Context, c *adminapi.Client, name string) (string, error) {
-	p, _ := record.ParsePackage(name) // an invalid name has no runner
-	members, _, err := c.Members(ctx, new(adminapi.MembersRequest))
-	var runners []string
-	for _, m := range members.Items {
-		for _, r := range m.Runners {
-			if r.Allows(p) {
-				runners = append(runners, r.Command)
-			}
-		}
-	}
-	if len(runners) > 0 {
-		return slices.Min(runners), nil
-	}
-	return "", cmp.Or[error](err, fault.New(fault.Unsupported, "no runner allows the package %s", p.Unversioned()).
-		WithHint("add it to the packages of a runner in the nodes' configuration").WithDetail(adminapi.DetailPackage, p.Unversioned()))
-}
-
 // printVariables returns the document for the secrets of a package, if it needs a new credential.
 func (s *upstreamSave) printVariables(spec *adminapi.UpstreamSpec) ([]adminapi.Document, error) {
 	p, _ := record.ParsePackage(spec.Package) // it has been parsed before

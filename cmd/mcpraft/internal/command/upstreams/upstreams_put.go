@@ -81,7 +81,8 @@ func (s *upstreamSave) secrets(ctx context.Context, c *adminapi.Client, old, spe
 	return secrets, err
 }
 
-// send makes the request of put. If the node needs a confirmation to disconnect accounts, send asks for it.
+// send makes the request of put. If the node needs a confirmation to disconnect accounts, send shows the
+// consequences and asks for it.
 func (s *upstreamSave) send(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec, secrets *adminapi.UpstreamSecrets, ifRevision uint64) (adminapi.Receipt, adminapi.Info, error) {
 	r, err := s.request(old, spec, secrets, ifRevision)
 	if err != nil {
@@ -96,10 +97,15 @@ func (s *upstreamSave) send(ctx context.Context, c *adminapi.Client, old, spec *
 		return receipt, info, err
 	}
 	secrets.Disconnect = true
+	r, err = s.request(old, spec, secrets, ifRevision)
+	if err != nil {
+		return receipt, info, err
+	}
+	_, _ = s.app.PreviewChange(ctx, c, r) // the change itself reports any error
 	if err := s.confirmDisconnect(changed); err != nil {
 		return receipt, info, err
 	}
-	return s.send(ctx, c, old, spec, secrets, ifRevision)
+	return c.PutUpstream(ctx, r)
 }
 
 // confirmDisconnect asks whether the change of a setting may disconnect all accounts.
@@ -161,9 +167,9 @@ func withMoveHint(err error, spec *adminapi.UpstreamSpec) error {
 	return fault.As(err).WithHint("give that server's key with --header, or remove the stored headers with --unset header; to send it the stored key, add: %s", strings.Join(flags, " "))
 }
 
-// patchUpstream changes the fields of an upstream in which after differs from before. ifRevision can be 0.
-func patchUpstream(ctx context.Context, c *adminapi.Client, alias string, before, after *adminapi.UpstreamSpec, ifRevision uint64) (adminapi.Receipt, adminapi.Info, error) {
-	patch, err := adminapi.Changes(before, after)
+// patchUpstream changes some fields of an upstream. ifRevision can be 0.
+func patchUpstream(ctx context.Context, c *adminapi.Client, alias string, fields cli.FieldPatch, ifRevision uint64) (adminapi.Receipt, adminapi.Info, error) {
+	patch, err := fields.Encode()
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}

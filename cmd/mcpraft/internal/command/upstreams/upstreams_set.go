@@ -216,6 +216,14 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 
 // edit reads the upstream, applies fields and saves those that have changed. ifRevision can be 0.
 func (s *upstreamSave) edit(ctx context.Context, c *adminapi.Client, ifRevision uint64, fields func(*adminapi.UpstreamSpec) error) (done cli.Change, now adminapi.UpstreamSpec, err error) {
+	err = cli.RetryConflicts(ifRevision, func() error {
+		done, now, err = s.editOnce(ctx, c, ifRevision, fields)
+		return err
+	})
+	return done, now, err
+}
+
+func (s *upstreamSave) editOnce(ctx context.Context, c *adminapi.Client, ifRevision uint64, fields func(*adminapi.UpstreamSpec) error) (done cli.Change, now adminapi.UpstreamSpec, err error) {
 	old, info, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: s.alias})
 	if err == nil && ifRevision != 0 {
 		_, err = cli.DryRunChange("upstream "+s.alias, old.Revision, ifRevision, info, nil)

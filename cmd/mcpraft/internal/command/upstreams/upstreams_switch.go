@@ -46,7 +46,7 @@ func switchUpstream(ctx context.Context, a *cli.App, c *adminapi.Client, alias s
 	if err != nil || u.Disabled == !on {
 		return upstreamChange{alias, cli.Change{Revision: u.Revision, Index: info.Index, Timeline: info.Timeline}}, false, err
 	}
-	receipt, info, err := patchUpstream(ctx, c, alias, &adminapi.UpstreamSpec{Disabled: on}, &adminapi.UpstreamSpec{Disabled: !on}, 0)
+	receipt, info, err := patchUpstream(ctx, c, alias, cli.FieldPatch{"disabled": !on}, 0)
 	if err == nil && !on {
 		noteAll(a, u.Dependents.Warnings)
 	}
