@@ -228,6 +228,10 @@ func drawCommand(rt *rapid.T) Command {
 	case kindStageChanges:
 		return &StageChanges{ID: testID(1 + number("id", 1)), Number: uint32(number("page", 1)), Data: []byte(key())[:number("data", 1)]}
 	case kindApplyChanges:
+		if rapid.Bool().Draw(rt, "single") {
+			drift := []record.ObjectID{{Kind: record.KindUpstream, Name: key()}}
+			return &ApplyChanges{Single: true, Drift: drift, Tail: encodePlan(Plan{}, drawStep(rt), drawStep(rt))}
+		}
 		return &ApplyChanges{Owner: key(), IfRevision: revision() / 5, Tail: encodePlan(Plan{}, drawStep(rt), drawStep(rt))}
 	case kindPutHiddenTools:
 		return &PutHiddenTools{Rules: []record.HidingRule{{Of: "tool/a/" + key()}}, IfRevision: revision() / 5}

@@ -44,7 +44,7 @@ type Header struct {
 // A LoginChange sets up the connected accounts of an upstream. Omitted settings stay as they are while the tokens go
 // to the same server. Otherwise the cluster discovers them again.
 type LoginChange struct {
-	Mode string `cbor:"1,keyasint,omitempty" json:"mode,omitempty"` // personal, shared, exchange or key; "" means unchanged
+	Mode string `cbor:"1,keyasint,omitempty" json:"mode,omitempty" enum:"personal,shared,exchange,key"` // personal, shared, exchange or key; "" means unchanged
 
 	Header string `cbor:"2,keyasint,omitempty" json:"header,omitempty"` // key: the header for each user's key; "" means Authorization
 	Query  string `cbor:"3,keyasint,omitempty" json:"query,omitempty"`  // key: the query parameter for each user's key, for a REST API

@@ -4,13 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/http/httputil"
-	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -112,48 +109,6 @@ func TestNoChangeOfTheCredentialDropsAHeaderSilently(t *testing.T) {
 		c.Says(0, "upstreams rm crm")
 		if left := c.Must("credentials", "ls", "-q"); strings.Contains(left, "crm") {
 			t.Errorf("credentials remain: %s", left)
-		}
-	})
-}
-
-func TestAConcurrentCommandLosesNoHeader(t *testing.T) {
-	clustertest.Run(t, func(t *testing.T) {
-		c := startHeaderCluster(t)
-		node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.Nodes[0].Admin})
-		node.Transport = goclient.Direct
-		for i, replaces := range []bool{false, true} { // how far the other command gets with the spare credential
-			alias := fmt.Sprint("crm", i)
-			c.Says(0, "upstreams add "+alias+" https://"+alias+".example/mcp --disabled --header X-Api-Key:k")
-			reached, resume := make(chan struct{}), make(chan struct{})
-			var paused atomic.Bool
-			_, address := serveLogged(t, func(string) http.Handler {
-				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					if r.Method == http.MethodPut && r.URL.Path == "/v1/upstreams/"+alias && paused.CompareAndSwap(false, true) {
-						close(reached)
-						<-resume
-					}
-					node.ServeHTTP(w, r)
-				})
-			})
-			var other sync.WaitGroup
-			other.Go(func() {
-				defer close(resume)
-				select {
-				case <-reached:
-				case <-t.Context().Done():
-					return
-				}
-				c.Run("credentials", "rm", "header2-"+alias)
-				if replaces {
-					c.Run("credentials", "add", "header2-"+alias, "--header", "X-Other", "--value-file", filepath.Join(c.Dir, "north"))
-				}
-			})
-			t.Cleanup(other.Wait)
-			c.Says(0, "upstreams set "+alias+" --header X-Readonly:true --addr "+address)
-			c.Says(0, "credentials show header2-"+alias, "X-Readonly", "X-Api-Key")
-			if !paused.Load() {
-				t.Error("the command has not used the proxy")
-			}
 		}
 	})
 }

@@ -181,6 +181,31 @@ func TestAnNPMPackageIsTriedUpgradedAndRolledBack(t *testing.T) {
 	}
 }
 
+func TestAKeyIsTriedAndStaysWithItsPackage(t *testing.T) {
+	t.Parallel()
+	c := newPackageCluster(t, 1, "node", "npm")
+	for _, name := range []string{"test-crm", "test-other"} {
+		server := packagetest.NodeServer(`["` + name + `", process.env.API_KEY.slice(0, 3)]`)
+		c.registry.PublishNPM(name, "1.0.0", `,"bin":"index.js"`, server+`if (process.env.API_KEY === "mistyped") process.exit(1);`)
+	}
+	c.start()
+	c.Says(0, "upstreams add crm --env API_KEY=one-0123456789 --env REGION=eu -- npx -y test-crm")
+
+	c.WriteFile("values", "mistyped\neu")
+	stored, _, err := c.admin.Credential(t.Context(), &adminapi.CredentialRequest{Name: "env-crm"})
+	c.ok(err)
+	c.Says(2, fmt.Sprintf("credentials add env-crm --variable API_KEY --variable REGION --value-file %s --if-revision %d", filepath.Join(c.Dir, "values"), stored.Revision), "trial")
+	c.WriteFile("crm.yaml", strings.Replace(c.Must("export", "--kind", "credential"), "keep_secret: true", "value_file: values", 1))
+	c.Says(2, "apply --owner files --adopt -f "+filepath.Join(c.Dir, "crm.yaml"), "trial")
+	c.rejected(c.put("crm", adminapi.UpstreamSpec{Package: "npm:test-other@1.0.0", Credential: "env-crm"}), "to another package")
+	c.Says(5, "upstreams set crm --env API_KEY=two-0123456789 -- npx -y test-other", "to another package")
+	c.awaitReport(0, "crm", "test-crm,one")
+
+	c.Says(0, "upstreams set crm --env API_KEY=two-0123456789 --env REGION=eu -- npx -y test-other")
+	c.awaitReport(0, "crm", "test-other,two")
+	c.Says(3, "credentials show env2-crm")
+}
+
 func TestEveryNodeInstallsAPyPIPackageFromItsLock(t *testing.T) {
 	t.Parallel()
 	c := newPackageCluster(t, 3, "uv", "python3")

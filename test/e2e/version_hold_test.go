@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -57,6 +58,18 @@ func TestHeldUpgradeCanBeUndone(t *testing.T) {
 	client.Must(t, c.Nodes[0].MCP, "tools/call", call)
 	c.Must("auth", "whoami", "--token", alice)
 	c.MustAll("users offboard corp#alice --force --yes", "token create robot")
+	var writers sync.WaitGroup
+	for i := range 6 { // below version 9, their plans compete for one revision
+		admin := c.Client(i % 3)
+		writers.Go(func() {
+			r := &adminapi.PutUpstreamRequest{Alias: fmt.Sprint("crm", i), Transport: "http", URL: "https://crm.example/mcp", Disabled: true}
+			r.Secrets = &adminapi.UpstreamSecrets{Headers: []adminapi.Header{{Name: "X-Api-Key", Value: "k"}}}
+			if _, _, err := admin.PutUpstream(t.Context(), r); err != nil {
+				t.Errorf("cannot add %s with its key during the hold: %v", r.Alias, err)
+			}
+		})
+	}
+	writers.Wait()
 	c.AwaitBackup()
 	c.Says(0, "backup run")
 	status, _, err := c.Client().ClusterStatus(t.Context(), &adminapi.ClusterStatusRequest{})
@@ -74,6 +87,7 @@ func TestHeldUpgradeCanBeUndone(t *testing.T) {
 			t.Errorf("the offboarded user is accepted: %s%s", out, talk)
 		}
 		c.Says(0, "audit ls --action users.offboard", "alice")
+		c.Says(0, "credentials show header-crm5", "X-Api-Key")
 		c.Must("audit", "verify")
 	}
 	install(old, 0, 1, 2)
