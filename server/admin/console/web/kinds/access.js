@@ -4,6 +4,7 @@ import { accessModes, changeAccess, getAccess, objectName, onlyUses, partsOf, wh
 import { APIError, get } from '../lib/api.js';
 import { sentence } from '../lib/format.js';
 import { describeSubject } from '../lib/names.js';
+import { changes, requireUnchanged } from '../lib/patch.js';
 import { subjects } from '../lib/sources.js';
 import { hasExpired } from '../ui/subject.js';
 import { cli, flag, misread, noCommand, remaining, sequence } from './cli.js';
@@ -117,7 +118,13 @@ export const block = {
 export const access = {
 	fields: () => ({ mode: { labels: accessModes, description: '' } }),
 	load: () => get('/v1/access'),
-	save: ({ spec }) => changeAccess({ settings: { disclose: false, max_staleness: '0s', ...spec } }),
+	async save({ spec, old }) {
+		const defaults = { disclose: false, max_staleness: '0s' };
+		const settings = changes({ ...defaults, ...old.spec }, { ...defaults, ...spec });
+		const stored = await get('/v1/access');
+		requireUnchanged(old.object, stored, settings);
+		return changeAccess({ settings }, stored.revision);
+	},
 	command: ({ spec }) => cli(['auth', 'mode', spec.mode], flag('disclose', !!spec.disclose), flag('max-staleness', spec.max_staleness ?? '0s')),
 	warning: ({ spec, old }) => spec.mode === 'enforce' && old.spec.mode !== 'enforce' && 'Clients without a role lose access immediately. Use Observe first to find them.',
 };

@@ -8,6 +8,7 @@ import { Banner, Code, Icon } from '../ui/basics.js';
 import { closeDialog, Dialog, announce, useSubmit } from '../ui/dialog.js';
 import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
+import { useConfirmations } from './confirmations.js';
 import { Fields } from './form.js';
 import { toSpec } from './spec.js';
 
@@ -29,8 +30,7 @@ export { loadForm } from './kinds.js';
 export function Editor({ kind, noun, verb, name: oldName, form: { definition, schema, object, isAdvanced, named }, focus, proposal, reload }) {
 	const old = useMemo(() => object && { spec: toSpec(schema, object).spec, revision: object.revision, object }, []);
 	const [name, setName] = useState(oldName ?? proposal?.name ?? '');
-	// old.spec lacks the fields that appear only after a change, so the object proposes their values.
-	const [values, setValues] = useState(old ? { ...object.proposed, ...toSpec(schema, proposal?.amend?.(object) ?? object, 'form').spec } : proposal?.values ?? definition.initial ?? {});
+	const [values, setValues] = useState(old ? toSpec(schema, proposal?.amend?.(object) ?? object, 'form').spec : proposal?.values ?? definition.initial ?? {});
 	const [attempts, setAttempts] = useState(0);
 	const [tested, setTested] = useState({ report: proposal?.report });
 	const testing = useSubmit();
@@ -39,7 +39,8 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 
 	const { spec, errors: invalid, fields: entered } = toSpec(schema, values);
 	if (named && !name.trim()) invalid.name = 'Enter a name.';
-	const draft = { name: name.trim(), spec, old };
+	const confirmations = useConfirmations(spec);
+	const draft = { name: name.trim(), spec, old, confirmed: confirmations.confirmed };
 	const saving = useSubmit({ ...(named && !old && { name: draft.name }), ...entered });
 	const errors = attempts ? { ...saving.errors, ...invalid } : {};
 	const invalidCount = Object.keys(errors).length;
@@ -48,26 +49,31 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 	const warning = definition.warning?.(draft);
 
 	useEffect(() => {
-		const selector = attempts ? '[aria-invalid=true], [data-invalid]' : focus ? `[name="${focus}"]` : ':is(input, textarea, select):not([readonly], :disabled)';
+		const selector = attempts || confirmations.asked ? '[aria-invalid=true], [data-invalid]' : focus ? `[name="${focus}"]` : ':is(input, textarea, select):not([readonly], :disabled)';
 		const target = element.current.querySelector(selector) ?? element.current.querySelector('[role=alert]');
 		if (saving.busy || !target) return;
 		target.closest('details')?.setAttribute('open', '');
 		target.focus();
 		target.scrollIntoView({ block: 'center' });
-	}, [attempts, saving.errors]);
+	}, [attempts, saving.errors, saving.busy, confirmations.asked]);
 	useEffect(() => void element.current.querySelector('[data-test]')?.scrollIntoView({ block: 'nearest' }), [tested, testing.error]);
 
 	const save = (/** @type {Event} */ e) => {
 		e.preventDefault();
 		setAttempts(attempts + 1);
 		if (Object.keys(invalid).length || saving.busy) return;
-		saving.submit(async () => {
+		saving.submit(() => confirmations.asking(async () => {
 			const result = await definition.save(draft);
 			invalidate();
 			closeDialog();
 			announce(`${sentence(noun)}${named ? ` ${draft.name}` : ''} ${old ? 'saved' : verb === 'Add' ? 'added' : 'created'}.`, result?.notes);
 			definition.saved?.(draft, result);
-		});
+		}));
+	};
+	const runTest = () => {
+		if (!test) return;
+		setTested({});
+		testing.submit(() => confirmations.asking(async () => setTested({ report: await test() })));
 	};
 	const fields = (/** @type {boolean} */ advanced) => html`<${Fields} schema=${schema} values=${values} form=${{ errors, editing: !!old }} only=${(key) => isAdvanced(key) === advanced} onChange=${setValues} />`;
 	const applyPreset = (/** @type {{name: string, values: any}} */ preset) => {
@@ -81,6 +87,7 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 				${invalidCount ? html`<${Banner} tone="bad" role="alert" title=${cannotSave}>Fix ${plural(invalidCount, 'field')}.<//>`
 					: saving.error && html`<${ErrorBanner} title=${cannotSave} error=${saving.error}>
 						${old && saving.error.code === 'precondition_failed' && html`<button type="button" class="link" onClick=${reload}>Reload</button>`}<//>`}
+				${confirmations.view}
 				${!old && !proposal && definition.presets && html`<fieldset class="field"><legend>Start from a preset</legend><div class="row wrap">
 					${definition.presets.map((preset) => html`<button type="button" class="btn" onClick=${() => applyPreset(preset)}>${preset.label}</button>`)}</div></fieldset>`}
 				${named && !old && html`<${Field} label="Name" error=${errors.name} help=${definition.nameHelp ?? 'Use lowercase letters, digits and hyphens. You cannot change the name later.'}>
@@ -94,7 +101,7 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 			<aside><${Equivalent} kind=${kind} definition=${definition} named=${named} draft=${{ ...draft, name: draft.name || 'NAME', spec: toSpec(schema, values, 'preview').spec }} /></aside>
 		</div>
 		<div class="row foot">
-			${test && html`<button type="button" class="btn" disabled=${testing.busy} onClick=${() => (setTested({}), testing.submit(async () => setTested({ report: await test() })))}><${Icon} name="play" />${testing.busy ? 'Testing…' : 'Test connection'}</button>`}
+			${test && html`<button type="button" class="btn" disabled=${testing.busy} onClick=${runTest}><${Icon} name="play" />${testing.busy ? 'Testing…' : 'Test connection'}</button>`}
 			<button type="button" class="btn end wide" onClick=${closeDialog}>Cancel</button>
 			<button class="btn primary" form="editor" onPointerDown=${commitTypedText} disabled=${saving.busy || !!blocker} title=${blocker || undefined}>${old ? 'Save changes' : `${verb} ${noun}`}</button>
 		</div>

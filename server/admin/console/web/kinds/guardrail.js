@@ -66,8 +66,12 @@ const presets = [
 	{ label: 'Truncate large results', name: 'truncate-results', values: { on: ['*'], check: 'size', max_size: '64KiB', action: 'truncate' } },
 ];
 
-/** @param {import('./spec.js').Draft} draft */
-const withoutCheck = ({ spec: { check, ...spec }, ...draft }) => ({ ...draft, spec });
+/** @param {import('./spec.js').Draft} draft @returns {import('./spec.js').Draft} */
+function withoutCheck(draft) {
+	const specOf = ({ check, ...spec }) => spec;
+	const old = draft.old && { ...draft.old, spec: specOf(draft.old.spec) };
+	return { ...draft, spec: specOf(draft.spec), old };
+}
 
 /** guardrail extends the generic definition of the kind. @param {import('./spec.js').Definition} generic @returns {import('./spec.js').Definition} */
 export const guardrail = (generic) => ({

@@ -1,6 +1,7 @@
 // The definitions of the kinds of configuration. A declared kind needs none, because its routes and commands are uniform.
-import { get, path, putAndRead } from '../lib/api.js';
+import { get, path } from '../lib/api.js';
 import { command } from '../lib/format.js';
+import { saveAndRead } from '../lib/patch.js';
 import { access, block, grant, role } from './access.js';
 import { withInput } from './cli.js';
 import { credential } from './credential.js';
@@ -19,7 +20,7 @@ const declared = (kind, plural) => ({
 		const { spec, revision } = await get(path`/v1/${plural}/${name}`);
 		return { ...spec, revision };
 	},
-	save: ({ name, spec, old }) => putAndRead(path`/v1/${plural}/${name}`, spec, old?.revision),
+	save: (draft) => saveAndRead(path`/v1/${plural}/${draft.name}`, draft),
 	command: ({ name, spec }) => withInput(command('mcpraft', plural, 'put', '-f', '-'), { kind, name, spec }),
 });
 

@@ -1,5 +1,6 @@
 // The forms of rate limits, the firewall, and the audit and session settings.
-import { call, get, path, putAndRead } from '../lib/api.js';
+import { get, path } from '../lib/api.js';
+import { changes, requireUnchanged, saveAndRead, saveForm } from '../lib/patch.js';
 import { subjects } from '../lib/sources.js';
 import { withChoice } from './access.js';
 import { cli, flag, misread, noCommand, sequence, withInput } from './cli.js';
@@ -20,7 +21,12 @@ export const limit = {
 		const stored = await get(path`/v1/limits/${name}`);
 		return { ...withChoice(stored, 'resources'), burst: stored.algorithm === 'token_bucket' ? stored.burst || stored.limit : undefined };
 	},
-	save: ({ name, spec, old }) => putAndRead(path`/v1/limits/${name}`, spec, old?.revision),
+	save({ name, spec, old }) {
+		// A new burst resets the algorithm, which the node then derives.
+		const changesBurst = old && old.spec.burst !== spec.burst;
+		const before = changesBurst ? { ...old, spec: { ...old.spec, algorithm: old.object.algorithm } } : old;
+		return saveAndRead(path`/v1/limits/${name}`, { spec, old: before });
+	},
 	command({ name, spec, old }) {
 		if (spec.resources?.some(misread)) return noCommand;
 		// The command retains the fields that it does not name, and no flag clears these lists.
@@ -34,7 +40,7 @@ export const limit = {
 /** @type {import('./spec.js').Definition} */
 export const firewall = {
 	load: () => get('/v1/firewall'),
-	save: ({ spec, old }) => call('PUT', '/v1/firewall', { body: spec, revision: old.revision }),
+	save: (draft) => saveForm('/v1/firewall', draft),
 	command: ({ spec }) => withInput('mcpraft firewall put -', spec),
 };
 
@@ -42,7 +48,7 @@ export const firewall = {
 export const audit = {
 	fields: () => ({ calls: {}, keep_for: { mandatory: true }, keep_bytes: { mandatory: true, title: 'Size limit (MiB)', unit: 2 ** 20, description: 'For each node. At least 64; the default is 10240 (10 GiB).' }, when_full: { labels: { refuse: 'Reject requests', drop: 'Drop events' }, widget: 'segments' } }),
 	load: () => get('/v1/settings/audit'),
-	save: ({ spec, old }) => call('PUT', '/v1/settings/audit', { body: spec, revision: old.revision }),
+	save: (draft) => saveForm('/v1/settings/audit', draft),
 	command: ({ spec }) => withInput(cli(['audit', 'settings'], flag('calls', spec.calls), flag('max-age', spec.keep_for), flag('max-size', spec.keep_bytes && `${spec.keep_bytes}B`), flag('when-full', spec.when_full), flag('usage', spec.usage || 'default'), flag('rules', '-')), spec.rules ?? []),
 };
 
@@ -50,6 +56,10 @@ export const audit = {
 export const sessions = {
 	fields: () => Object.fromEntries(['ttl', 'max_total', 'max_per_principal', 'cleanup_interval', 'tombstone_ttl'].map((key) => [key, { mandatory: true }])),
 	load: () => get('/v1/settings/sessions'),
-	save: ({ spec }) => call('PUT', '/v1/settings/sessions', { body: spec }),
+	async save(draft) {
+		const { spec, old } = draft;
+		requireUnchanged(old.object, await get('/v1/settings/sessions'), changes(old.spec, spec));
+		return saveForm('/v1/settings/sessions', draft);
+	},
 	command: ({ spec }) => cli(['sessions', 'settings', 'set'], ...Object.entries(spec).map(([key, value]) => flag(key.replaceAll('_', '-'), value))),
 };

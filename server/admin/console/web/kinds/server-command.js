@@ -1,7 +1,9 @@
 // The command that is equivalent to the server form.
 import { launchLine } from '../lib/servers.js';
 import { cli, flag, secretVariable, sequence } from './cli.js';
+import { headerNames, missingFrom, withoutSecrets } from './server-save.js';
 import { same } from './spec.js';
+import { namesOf, variableChanges } from './variables.js';
 
 /** Maps each field to its flag. A flag's name is the field's name unless this table has another. */
 const flagNames = {
@@ -11,7 +13,8 @@ const flagNames = {
 };
 
 /** flagValues returns the value of each flag that a spec sets. @param {any} spec @returns {Record<string, any>} */
-function flagValues({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, move_credentials, keep_headers, package: pkg, cache, health_check = {}, pool = {}, metadata, ...rest }) {
+function flagValues(spec) {
+	const { package: pkg, cache, health_check = {}, pool = {}, metadata, ...rest } = withoutSecrets(spec);
 	const nested = (/** @type {string} */ prefix, /** @type {object} */ object) => Object.entries(object).map(([key, value]) => [`${prefix}.${key}`, value]);
 	const entries = [...Object.entries(rest), ...nested('health_check', health_check), ...nested('pool', pool), ...(metadata ? [['metadata', Object.entries(metadata).map((e) => e.join('='))]] : [])];
 	return Object.fromEntries(entries.map(([key, value]) => [flagNames[key] ?? key.replaceAll('_', '-'), key === 'weights' ? String(value) : value]));
@@ -35,22 +38,62 @@ function cacheCommands(name, rules, old) {
 	];
 }
 
-/** serverCommand returns `upstreams add` for a new server, and otherwise `upstreams set` with the changes. @param {import('./spec.js').Draft} draft @param {boolean} credentialChanged */
-export function serverCommand({ name, spec, old }, credentialChanged) {
+/** @typedef {import('./spec.js').Draft} Draft */
+
+/** addCommand returns the command that adds a server. @param {Draft} draft @param {boolean} credentialChanged */
+function addCommand({ name, spec }, credentialChanged) {
+	const { url, 'fallback-url': fallbacks = [], ...values } = flagValues(spec);
+	// The URL or the command implies the other transports.
+	if (values.transport !== 'sse') delete values.transport;
+	const urls = spec.transport === 'stdio' ? [] : [url ?? 'URL', ...fallbacks];
+	return cli(['upstreams', 'add', name, ...urls], settingFlags(values), credentialChanged && authFlags(spec));
+}
+
+/** settingFlags returns the flags that set values. @param {Record<string, any>} values */
+const settingFlags = (values) => Object.entries(values).flatMap(([key, value]) => flag(key, key === 'server-ca' ? 'ca.pem' : value));
+
+/** unsetNames returns the arguments of --unset. @param {Draft} draft @param {boolean} credentialChanged */
+function unsetNames({ spec, old }, credentialChanged) {
+	const before = flagValues(old.spec);
 	const values = flagValues(spec);
-	const before = old ? flagValues(old.spec) : { transport: spec.transport === 'sse' ? '' : spec.transport, url: spec.url, 'fallback-url': spec.fallback_urls };
-	const removedKeys = Object.keys(old?.spec.metadata ?? {}).filter((key) => !Object.hasOwn(spec.metadata ?? {}, key));
-	const unset = [...Object.keys(before).filter((key) => key !== 'meta' && before[key] && !(key in values)), ...removedKeys.map((key) => `meta=${key}`)];
-	if (old?.spec.auth === 'header' && spec.keep_headers) {
-		unset.push(...(old.spec.header ?? 'Authorization').split(',').filter((h) => !spec.keep_headers.includes(h)).map((h) => `header=${h}`));
-	} else if (old?.object.credential && spec.auth === 'none' && !unset.includes('credential')) unset.push('credential');
-	const restated = spec.move_credentials ? ['credential', 'header-credential', 'secret'] : [];
-	if (spec.move_credentials && spec.auth === 'header' && !credentialChanged) values.credential = old?.object.credential;
-	const flags = [
-		...Object.entries(values).flatMap(([key, value]) => (same(value, before[key]) && !restated.includes(key) ? [] : flag(key, key === 'server-ca' ? 'ca.pem' : value))),
-		...(credentialChanged ? authFlags(spec) : []), ...flag('unset', unset.filter((key) => key !== 'credential' || !credentialChanged)), ...flag('yes', spec.disconnect),
-		...(old && spec.package !== old.spec.package ? [`-- ${launchLine({ ...old.object, package: spec.package })}`] : []),
-	];
-	const urls = spec.transport === 'stdio' ? [] : [spec.url ?? 'URL', ...(spec.fallback_urls ?? [])];
-	return sequence(old ? flags.length > 0 && cli(['upstreams', 'set', name], flags) : cli(['upstreams', 'add', name, ...urls], flags), ...cacheCommands(name, spec.cache ?? [], old?.spec.cache ?? []));
+	const names = Object.keys(before).filter((key) => !['meta', 'credential'].includes(key) && before[key] && !(key in values));
+	for (const key of Object.keys(old.spec.metadata ?? {})) {
+		if (!Object.hasOwn(spec.metadata ?? {}, key)) names.push(`meta=${key}`);
+	}
+	for (const variable of variableChanges(old.spec.variables, spec.variables).removed) names.push(`env=${variable}`);
+	if (spec.auth === 'header') {
+		for (const header of missingFrom(headerNames(old.spec), headerNames(spec))) names.push(`header=${header}`);
+	}
+	if (old.object.credential && spec.auth === 'none' && !credentialChanged) names.push('credential');
+	return names;
+}
+
+/** setCommand returns the command that changes a server, or false if nothing changes. @param {Draft} draft @param {boolean} credentialChanged */
+function setCommand(draft, credentialChanged) {
+	const { name, spec, old, confirmed = [] } = draft;
+	const before = flagValues(old.spec);
+	const values = flagValues(spec);
+	const changed = Object.fromEntries(Object.entries(values).filter(([key, value]) => !same(value, before[key])));
+	const moves = confirmed.includes('moves');
+	if (moves && !spec.package) {
+		// The command confirms that a stored key moves by naming it.
+		changed.secret = values.secret;
+		changed['header-credential'] = values['header-credential'];
+		changed.credential = spec.auth === 'header' && !spec.secret ? old.object.credential : values.credential;
+	}
+	const flags = settingFlags(changed);
+	if (credentialChanged && (spec.auth !== 'header' || spec.secret)) flags.push(...authFlags(spec));
+	flags.push(...flag('env', namesOf(variableChanges(old.spec.variables, spec.variables).entered)));
+	flags.push(...flag('unset', unsetNames(draft, credentialChanged)));
+	if (moves && spec.package) flags.push('--force');
+	if (confirmed.includes('disconnects')) flags.push('--yes');
+	if (spec.package !== old.spec.package) flags.push(`-- ${launchLine({ ...old.object, package: spec.package })}`);
+	return flags.length > 0 && cli(['upstreams', 'set', name], flags);
+}
+
+/** serverCommand returns `upstreams add` for a new server, and otherwise `upstreams set` with the changes. @param {Draft} draft @param {boolean} credentialChanged */
+export function serverCommand(draft, credentialChanged) {
+	const { name, spec, old } = draft;
+	const first = old ? setCommand(draft, credentialChanged) : addCommand(draft, credentialChanged);
+	return sequence(first, ...cacheCommands(name, spec.cache ?? [], old?.spec.cache ?? []));
 }

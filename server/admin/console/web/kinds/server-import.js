@@ -1,12 +1,12 @@
 // Importing remote servers from an MCP client's configuration.
 import { html, useState } from '../lib/html.js';
 import { nameFrom } from '../lib/address.js';
+import { call, path } from '../lib/api.js';
 import { invalidate } from '../lib/data.js';
 import { plain, plural } from '../lib/format.js';
 import { Badge, Code } from '../ui/basics.js';
 import { CloseButton, closeDialog, Dialog, toast, useSubmit } from '../ui/dialog.js';
 import { Field } from '../ui/inputs.js';
-import { server } from './server.js';
 
 const maxEntries = 100;
 const placeholder = /\$\{|\{(env|file):|[" =:/](\$[A-Z_][A-Z0-9_]*|%[A-Z_][A-Z0-9_]{2,}%)[" :/&@]|<(YOUR|[Yy]our)[\w -]+>/;
@@ -41,8 +41,9 @@ function parse(text) {
 		if (typeof url !== 'string') return { name, problem: 'Import stdio servers with the CLI' };
 		if (placeholder.test(JSON.stringify([url, headers]))) return { name, problem: 'Replace the variables with their values' };
 		if (Object.keys(entry).some((setting) => /tools$/i.test(setting))) return { name, problem: 'Import servers with tool filters with the CLI' };
-		const auth = headers.length ? { auth: 'header', header: headers.map(([header]) => header).join(), secret: headers.map(([, value]) => value).join('\n') } : { auth: 'none' };
-		return { name, spec: { transport: entry.type === 'sse' ? 'sse' : 'http', url, ...auth } };
+		const spec = { transport: entry.type === 'sse' ? 'sse' : 'http', url };
+		if (headers.length) spec.secrets = { headers: headers.map(([header, value]) => ({ name: header, value: String(value) })) };
+		return { name, spec };
 	}) };
 }
 
@@ -55,7 +56,14 @@ export function Import() {
 	const pending = entries.filter((e) => e.spec && results.get(e.name) !== '');
 	const run = () => submit(async () => {
 		const next = new Map(results);
-		for (const { name, spec } of pending) next.set(name, await server.save({ name, spec, old: null }).then(() => '', (e) => e.message));
+		for (const { name, spec } of pending) {
+			try {
+				await call('PUT', path`/v1/upstreams/${name}`, { body: spec });
+				next.set(name, '');
+			} catch (failure) {
+				next.set(name, failure.message);
+			}
+		}
 		invalidate();
 		setResults(next);
 		if (entries.some((e) => next.get(e.name) !== '')) return;

@@ -5,7 +5,7 @@ import { invalidate } from '../lib/data.js';
 import { command, plain } from '../lib/format.js';
 import { Solo } from '../shell/sign-in.js';
 import { Code } from '../ui/basics.js';
-import { CloseButton, closeDialog, Dialog, toast, useSubmit } from '../ui/dialog.js';
+import { CloseButton, closeDialog, Dialog, toast, useSubmit, Warnings } from '../ui/dialog.js';
 import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
 
@@ -23,8 +23,8 @@ async function begin(server, catalog) {
 	return login;
 }
 
-/** Login is the dialog that connects the shared account, or the account that lists a server's tools. @param {{server: string, mode: string}} props */
-export function Login({ server, mode }) {
+/** Login is the dialog that connects the shared account, or the account that lists a server's tools. @param {{server: string, mode: string, notes?: string[]}} props notes are from the change that set up the login */
+export function Login({ server, mode, notes }) {
 	const catalog = mode !== 'shared';
 	const [login, setLogin] = useState(null);
 	const [text, setText] = useState('');
@@ -50,6 +50,7 @@ export function Login({ server, mode }) {
 		connect(isKey ? { key: text, catalog } : { attempt: login.attempt, response: text.trim().replace(/^[^?]*\?/, '') });
 	};
 	return html`<${Dialog} title="Sign in to ${server}"><form class="stack" onSubmit=${onSubmit}>
+		<${Warnings} of=${notes} />
 		<p>${catalog ? 'The gateway lists the tools with your account. Each user connects their own account for calls.' : 'All users of this server will share the account that you connect.'}</p>
 		${login?.url && html`<a class="btn primary" href=${login.url} target="_blank" rel="noopener noreferrer">Sign in at ${plain(new URL(login.url).host)}</a>`}
 		${(isKey || login?.manual) && html`<${Field} label=${isKey ? 'API key' : 'Final URL'} error=${errors.key} help=${!isKey && 'After you sign in, the new tab shows a connection error for 127.0.0.1. Paste the URL from its address bar.'}>

@@ -1,30 +1,27 @@
 // Adding a server that the nodes install. A node converts the line, so the console and the CLI apply the same rules.
 import { html, useEffect, useState } from '../lib/html.js';
-import { APIError, call, get, path } from '../lib/api.js';
+import { call, path } from '../lib/api.js';
 import { invalidate } from '../lib/data.js';
 import { plain } from '../lib/format.js';
 import { href } from '../lib/route.js';
-import { launchLine, ownCredentials, removeOwnCredential } from '../lib/servers.js';
-import { Code, Facts } from '../ui/basics.js';
+import { launchLine } from '../lib/servers.js';
+import { Banner, Code, Facts } from '../ui/basics.js';
 import { CloseButton, closeDialog, Dialog, toast, useSubmit } from '../ui/dialog.js';
 import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
 import { cli, flag } from './cli.js';
+import { inFormFields } from './field-errors.js';
 import { server } from './server.js';
+import { variableField, Variables } from './variables.js';
 
-/** addPackage seals the secrets, and saves the server after its trial. @param {string} name @param {API.Launch} launch @param {object} [more] other fields of the server */
-export async function addPackage(name, { secrets = {}, ...spec }, more = {}) {
-	if (await get(path`/v1/upstreams/${name}`).catch(() => null)) throw new APIError(`server ${name} already exists`, { code: 'conflict', hint: 'Choose another name.' });
-	const variables = Object.keys(secrets);
-	const credential = variables.length ? ownCredentials('env', name)[0] : undefined;
-	await removeOwnCredential(name, credential); // left by an interrupted change
-	try {
-		if (credential) await call('PUT', path`/v1/credentials/${credential}`, { body: { kind: 'variables', variables, secret: variables.map((v) => JSON.stringify(secrets[v])).join('\n') } });
-		await call('PUT', path`/v1/upstreams/${name}`, { body: { transport: 'stdio', ...spec, ...more, credential } });
-	} catch (error) {
-		await removeOwnCredential(name, credential);
-		throw error;
-	}
+/** @typedef {import('./variables.js').Variable} Variable */
+
+const typingPauseMs = 300;
+
+/** addPackage saves a package with its secrets, after its trial. @param {string} name @param {API.Launch} launch @param {object} [more] other fields of the server */
+export async function addPackage(name, { secrets, ...spec }, more = {}) {
+	const body = { transport: 'stdio', ...spec, ...more, secrets: secrets && { variables: secrets } };
+	await call('PUT', path`/v1/upstreams/${name}`, { body });
 	invalidate();
 	closeDialog();
 	toast(`Server ${name} added.`);
@@ -34,34 +31,78 @@ export async function addPackage(name, { secrets = {}, ...spec }, more = {}) {
 /** LaunchFacts shows what the nodes will run, without the secrets. @param {{launch: API.Launch}} props */
 export const LaunchFacts = ({ launch }) => html`<${Facts} of=${[
 	['Package', plain(launch.package)], ['Runs as', html`<code>${plain(launchLine(launch))}</code>`],
-	...Object.entries(launch.env ?? {}).map(([name, value]) => [name, plain(value)]), ...Object.keys(launch.secrets ?? {}).map((name) => [name, 'Secret']),
+	...Object.entries(launch.env ?? {}).map(([name, value]) => [name, html`<code>${plain(value)}</code> (public)`]), ...Object.keys(launch.secrets ?? {}).map((name) => [name, 'Secret']),
 ]} />`;
 
-/** FromLine is the dialog that adds an npx or uvx line. @param {{line: string, launch: API.Launch, name: string}} props */
+/** undefinedVariables returns a row for each variable that a line refers to and does not define. @param {API.Launch} launch @returns {Variable[]} */
+function undefinedVariables({ args = [], env = {}, secrets = {} }) {
+	const names = new Set();
+	for (const text of [...args, ...Object.values(env)]) {
+		for (const [, name] of text.matchAll(/(?<!\$)\$\{(\w+)\}/g)) names.add(name);
+	}
+	const isDefined = (/** @type {string} */ name) => name === 'HOME' || Object.hasOwn(env, name) || Object.hasOwn(secrets, name);
+	return [...names].filter((name) => !isDefined(name)).map((name) => ({ name, added: true }));
+}
+
+/** isEntered reports whether a row has any text. @param {Variable} row */
+const isEntered = (row) => !!(row.name?.trim() || row.value);
+
+/** parseWithRows converts a line with the variables of the form. @param {string} line @param {Variable[]} rows */
+function parseWithRows(line, rows) {
+	const entered = rows.filter(isEntered);
+	const variables = entered.map(({ name = '', value = '' }) => `${name.trim()}=${value}`);
+	const formField = (/** @type {string} */ field) => field.replace(/^variables\[(\d+)\]$/, (_, i) => `variables.${rows.indexOf(entered[i])}.name`);
+	return inFormFields(parseLine(line, variables), formField);
+}
+
+/** publicNames returns the names of the variables that the cluster would store unsealed. @param {API.Launch} launch */
+const publicNames = (launch) => Object.keys(launch.env ?? {});
+
+/** FromLine is the dialog that adds an npx or uvx line. It stores no public value that it has not shown as public. @param {{line: string, launch: API.Launch, name: string}} props */
 export function FromLine({ line, launch: first, name: proposed }) {
 	const [name, setName] = useState(proposed);
-	const [variables, setVariables] = useState(/** @type {[string, string][]} */ ([]));
-	const { busy, error, errors, submit } = useSubmit({ name });
-	const referenced = [...new Set([...(first.args ?? []), ...Object.values(first.env ?? {})].flatMap((text) => [...text.matchAll(/(?<!\$)\$\{(\w+)\}/g)].map((match) => match[1])))];
-	useEffect(() => setVariables(referenced.filter((v) => v !== 'HOME' && !Object.hasOwn({ ...first.env, ...first.secrets }, v)).map((v) => [v, ''])), []);
-	const entered = variables.filter(([key]) => key.trim());
-	const edit = (/** @type {number} */ i, /** @type {[string, string]} */ pair) => setVariables(variables.with(i, pair));
-	const add = (/** @type {Event} */ e) => {
-		e.preventDefault();
-		if (!busy) submit(async () => addPackage(name, await parseLine(line, entered.map(([key, value]) => `${key.trim()}=${value}`))));
+	const [rows, setRows] = useState(() => undefinedVariables(first));
+	const [launch, setLaunch] = useState(first);
+	const fields = { name };
+	for (const [i, row] of rows.entries()) fields[`variables.${i}.name`] = row.name;
+	const { busy, error, errors, submit } = useSubmit(fields);
+
+	useEffect(() => {
+		let isCurrent = true;
+		const review = async () => {
+			// A name can be incomplete while the user types. Submitting the form reports the error.
+			const next = await parseWithRows(line, rows).catch(() => null);
+			if (next && isCurrent) setLaunch(next);
+		};
+		const timer = setTimeout(review, typingPauseMs);
+		return () => {
+			isCurrent = false;
+			clearTimeout(timer);
+		};
+	}, [rows]);
+
+	const shownPublic = publicNames(launch);
+	const add = async () => {
+		const next = await parseWithRows(line, rows);
+		setLaunch(next);
+		if (publicNames(next).some((variable) => !shownPublic.includes(variable))) return;
+		const formField = (/** @type {string} */ field) => field.replace(/^(?:secrets\.variables|env)\.(.*)$/s, (_, variable) => variableField(rows, variable));
+		await inFormFields(addPackage(name, next), formField);
 	};
-	const env = [...Object.entries(first.env ?? {}).map((pair) => pair.join('=')), ...Object.keys(first.secrets ?? {}), ...entered.map(([key]) => key.trim())];
-	return html`<${Dialog} title="Add package" style="medium"><form class="stack" onSubmit=${add}>
+	const onSubmit = (/** @type {Event} */ e) => {
+		e.preventDefault();
+		if (!busy) submit(add);
+	};
+	const noteOf = (/** @type {Variable} */ row) => shownPublic.includes(row.name?.trim()) && 'This value is public.';
+	const env = [...Object.entries(launch.env ?? {}).map((pair) => pair.join('=')), ...Object.keys(launch.secrets ?? {})];
+	return html`<${Dialog} title="Add package" style="medium"><form class="stack" onSubmit=${onSubmit}>
 		${error && html`<${ErrorBanner} title="Cannot add the server." error=${error} />`}
 		<${Field} label="Name" help=${server.nameHelp} error=${errors.name}>${(attributes) => html`<${Input} ...${attributes} required autofocus value=${name} onChange=${setName} />`}<//>
 		<${LaunchFacts} launch=${first} />
-		<fieldset class="field"><legend>Variables</legend>
-			${variables.map(([key, value], i) => html`<div class="row">
-				<${Input} aria-label="Name of variable ${i + 1}" placeholder="NAME" value=${key} onChange=${(text) => edit(i, [text, value])} />
-				<${Input} aria-label="Value of variable ${i + 1}" placeholder="Value" type="password" value=${value} onChange=${(text) => edit(i, [key, text])} /></div>`)}
-			<div><button type="button" class="btn" onClick=${() => setVariables([...variables, ['', '']])}>Add variable</button></div>
-			<small>The cluster seals the values. A node installs and starts the package before the server is saved.</small>
-		</fieldset>
+		<${Variables} rows=${rows} errors=${errors} noteOf=${noteOf} onChange=${setRows}
+			help="The cluster seals each value that this form does not mark as public. A node installs and starts the package before the server is saved." />
+		${shownPublic.length > 0 && html`<${Banner} tone="warn" role="status" title="Public: ${plain(shownPublic.join(', '))}.">
+			A value that refers to a variable is not sealed. It appears in the exported YAML and in the audit log, so put no secret in it.<//>`}
 		<${Code} text=${cli(['upstreams', 'add', name || 'NAME'], flag('env', env), [`-- ${launchLine(first)}`])} />
 		<${CloseButton} label="Cancel"><button class="btn primary" disabled=${busy}>${busy ? 'Adding…' : 'Add server'}</button><//>
 	</form><//>`;

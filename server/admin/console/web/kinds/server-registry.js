@@ -1,6 +1,6 @@
 // Adding a server from a registry. The node converts the entry, so the console and the CLI apply the same rules.
 import { html, useEffect, useState } from '../lib/html.js';
-import { call, can } from '../lib/api.js';
+import { call, can, path } from '../lib/api.js';
 import { invalidate } from '../lib/data.js';
 import { plain, sentence } from '../lib/format.js';
 import { authMethods } from '../lib/servers.js';
@@ -114,14 +114,16 @@ function Inputs({ plan, choice, errors, edit, review }) {
 /** @param {string} name @param {Choice} choice @param {API.EntryPlan} plan */
 async function save(name, { auth }, { variant, url, origin, settings, launch }) {
 	if (launch) return addPackage(name, launch, { origin, pin: 'changes' });
-	const headers = settings && { header: settings.map((h) => h.name).join(), secret: settings.map((h) => h.value).join('\n') };
-	const sealed = headers && (auth === 'none' ? { auth: 'header', ...headers } : { fixed_headers: headers });
-	const draft = { name, spec: { transport: variant.type, url, origin, auth, ...sealed }, old: null };
-	const result = await server.save(draft);
+	const secrets = {};
+	if (settings) secrets.headers = settings.map((header) => ({ name: header.name, value: header.value }));
+	if (auth !== 'none') secrets.login = { mode: auth };
+	const body = { transport: variant.type, url, origin };
+	if (Object.keys(secrets).length) body.secrets = secrets;
+	await call('PUT', path`/v1/upstreams/${name}`, { body });
 	invalidate();
 	closeDialog();
 	toast(`Server ${name} added.`);
-	server.saved(draft, result);
+	server.saved({ name, spec: { auth }, old: null }, {});
 }
 
 /** commandOf returns the equivalent command, which prompts for required secrets. @param {string} name @param {Choice} choice @param {API.EntryPlan} plan */

@@ -3,7 +3,7 @@ import { html, useEffect, useState } from '../lib/html.js';
 import { call, get, path } from '../lib/api.js';
 import { invalidate } from '../lib/data.js';
 import { plain, plural, sentence } from '../lib/format.js';
-import { specOf } from '../lib/servers.js';
+import { settingsOf } from '../lib/servers.js';
 import { Banner } from '../ui/basics.js';
 import { CloseButton, Dialog } from '../ui/dialog.js';
 import { ErrorBanner, Loading } from '../ui/page.js';
@@ -28,7 +28,10 @@ function TestResult({ result, usesOAuth }) {
 /** testServer tests a stored server. For a stdio server or a connected account, it refreshes the catalog instead. @param {string} name */
 async function testServer(name) {
 	const u = await get(path`/v1/upstreams/${name}`);
-	if (u.transport === 'rest' || (u.transport !== 'stdio' && !u.login)) return call('POST', path`/v1/upstreams/${name}/test`, { body: specOf(u) });
+	if (u.transport === 'rest' || (u.transport !== 'stdio' && !u.login)) {
+		const body = { ...(await settingsOf(u)), overrides: undefined };
+		return call('POST', path`/v1/upstreams/${name}/test`, { body });
+	}
 	const catalog = await call('POST', path`/v1/upstreams/${name}/refresh`);
 	return { ok: !catalog.error, error: catalog.error, tools: catalog.tools, protocol_version: catalog.protocol };
 }

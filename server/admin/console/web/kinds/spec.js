@@ -130,6 +130,7 @@ export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
  * @property {string} name
  * @property {any} spec
  * @property {{spec: any, revision: number, object: any} | null} old the stored object, or null for a new object
+ * @property {string[]} [confirmed] the confirmations that the user has given, by the detail of the error that asked for each
  */
 
 /** @typedef {(draft: Draft) => any} Report returns a banner with the result of a test, or false if the result does not apply to draft */

@@ -1,5 +1,6 @@
 // The form of a virtual server.
-import { call, get, path } from '../lib/api.js';
+import { get, path } from '../lib/api.js';
+import { saveForm } from '../lib/patch.js';
 import { href } from '../lib/route.js';
 import { resources } from '../lib/sources.js';
 import { withInput } from './cli.js';
@@ -26,7 +27,7 @@ export const virtual = {
 		items: { items: { ...item, properties: { ...item.properties, of: { ...item.properties.of, ...picked(tools), description: 'Search, or type a pattern such as crm__search_* or prompt/crm/greeting.' } } } },
 	}),
 	load: (name) => get(path`/v1/virtuals/${name}`),
-	save: ({ name, spec, old }) => call('PUT', path`/v1/virtuals/${name}`, { query: { require_match: true }, body: spec, revision: old?.revision }),
+	save: (draft) => saveForm(path`/v1/virtuals/${draft.name}`, draft, { require_match: true }),
 	command: ({ name, spec }) => withInput('mcpraft virtual put -', { name, ...spec }),
 	saved: ({ name }) => void (location.hash = href('virtual', name)),
 };

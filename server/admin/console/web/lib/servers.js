@@ -1,5 +1,5 @@
 // The status and settings of servers, and the requests that several pages share.
-import { call, can, get, path } from './api.js';
+import { call, get, path } from './api.js';
 import { quote, relative, sentence } from './format.js';
 
 /** The names of the transports. */
@@ -19,11 +19,11 @@ export const authMethods = {
 	credential: ['Stored credential', 'A credential from the Credentials page.'],
 };
 
-/** ownCredentials returns the two alternating names of a credential that exists only for one server. The CLI uses the same names. @param {'header' | 'fixed' | 'login' | 'cert' | 'env'} type @param {string} server */
-export const ownCredentials = (type, server) => [`${type}-${server}`, `${type}2-${server}`];
+/** isOwnCredential reports whether a credential exists only for one server. Stored names can have a 2. @param {string} type @param {string} server @param {string | undefined} name */
+export const isOwnCredential = (type, server, name) => name === `${type}-${server}` || name === `${type}2-${server}`;
 
 /** authOf returns a key of authMethods. @param {API.Upstream} u */
-export const authOf = (u) => u.login?.mode ?? (ownCredentials('header', u.alias).includes(u.credential) ? 'header' : u.credential ? 'credential' : 'none');
+export const authOf = (u) => u.login?.mode ?? (isOwnCredential('header', u.alias, u.credential) ? 'header' : u.credential ? 'credential' : 'none');
 
 /** addressOf returns the URL or the command of a server. @param {API.Upstream} u */
 export const addressOf = (u) => (u.transport === 'stdio' ? u.package ?? `stdio: ${u.command}` : inClients(u) ? transports.client : u.url);
@@ -55,17 +55,16 @@ export function statusOf({ status: { state, level, reason, since }, idle, respon
 /** needsAttention reports whether a server needs an administrator. @param {API.Upstream} u */
 export const needsAttention = (u) => !!u.attention;
 
-/** specOf removes the read-only fields from a server, and its operations, which their digest retains. @param {API.Upstream} u @returns {API.UpstreamSpec} */
-export const specOf = ({ alias, created, updated, revision, catalogue, last_seen, processes, holder, health, attention, recent_errors, responded, idle, state, status, dependents, sandboxes, installation, restart_requests, login, operations, overrides, ...spec }) => spec;
-
-/** setDisabled disables or enables a server. A list omits some fields, so it reads the server first. @param {string} name @param {boolean} disabled */
-export async function setDisabled(name, disabled) {
-	const u = await get(path`/v1/upstreams/${name}`);
-	await call('PUT', path`/v1/upstreams/${name}`, { body: { ...specOf(u), disabled }, revision: u.revision });
+/**
+ * settingsOf returns the fields of a server that the node's schema declares. A digest stands for the operations of a REST API.
+ * @param {API.Upstream} u @returns {Promise<Record<string, any>>}
+ */
+export async function settingsOf(u) {
+	const { items } = await get('/v1/kinds');
+	const { properties } = items.find((info) => info.kind === 'upstream').schema;
+	const isSetting = (/** @type {string} */ key) => key === 'operations_digest' || (key !== 'operations' && key in properties);
+	return Object.fromEntries(Object.entries(u).filter(([key]) => isSetting(key)));
 }
 
-/** removeOwnCredential removes a credential if it exists only for this server. The cluster rejects the removal if the credential is in use. @param {string} server @param {string | undefined} name */
-export async function removeOwnCredential(server, name) {
-	const own = /** @type {const} */ (['header', 'fixed', 'login', 'cert', 'env']).some((type) => ownCredentials(type, server).includes(name));
-	if (own && can('credentials.remove')) await call('DELETE', path`/v1/credentials/${name}`).catch(() => {});
-}
+/** changeServer changes some settings of a server. @param {string} name @param {Partial<API.UpstreamSpec>} body a merge patch */
+export const changeServer = (name, body) => call('PATCH', path`/v1/upstreams/${name}`, { body });

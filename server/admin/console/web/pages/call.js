@@ -1,6 +1,6 @@
 // The status and the details of one call. The node supplies the words, so that the CLI shows the same ones.
 import { html, useEffect, useRef } from '../lib/html.js';
-import { call as request, can, get } from '../lib/api.js';
+import { call as request, can } from '../lib/api.js';
 import { callsHref, senderOf } from '../lib/calls.js';
 import { clientName, command, latency, plain, sentence } from '../lib/format.js';
 import { decisionText } from '../lib/guardrails.js';
@@ -51,10 +51,7 @@ function stepsOf({ action, call, details: d }) {
 const recordErrorsAction = (server) => ({ label: 'Record error messages', needs: 'audit.put_settings', run: () => confirm({
 	title: `Record the error messages of ${server}?`, text: 'The audit log will store the messages of later calls. They can contain arguments and personal data.',
 	button: 'Record messages', command: command('mcpraft', 'audit', 'settings', '--record-errors', server), done: `Later errors of ${server} are recorded.`,
-	async run() {
-		const { revision, nodes, default_usage, ...body } = await get('/v1/settings/audit');
-		await request('PUT', '/v1/settings/audit', { query: { record_errors: server }, body, revision });
-	},
+	run: () => request('PATCH', '/v1/settings/audit', { query: { record_errors: server }, body: {} }),
 }) });
 
 /** @param {{of: API.AuditRow}} props */

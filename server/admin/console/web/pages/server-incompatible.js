@@ -1,8 +1,7 @@
 // The tools of a server whose input schemas model providers reject.
 import { html } from '../lib/html.js';
-import { call, path } from '../lib/api.js';
 import { command, number, plain, sentence } from '../lib/format.js';
-import { specOf } from '../lib/servers.js';
+import { changeServer } from '../lib/servers.js';
 import { ownerOf } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Card } from '../ui/basics.js';
@@ -12,7 +11,7 @@ import { confirm } from '../ui/dialog.js';
 const withholdAction = (u) => ({ label: 'Withhold these tools', needs: 'upstreams.put', run: () => confirm({
 	title: `Withhold the incompatible tools of ${u.alias}?`, text: 'No client can list or call a tool while its schema is incompatible.', button: 'Withhold tools',
 	command: command('mcpraft', 'upstreams', 'set', u.alias, '--withhold-incompatible'), done: 'The tools are withheld.',
-	run: () => call('PUT', path`/v1/upstreams/${u.alias}`, { body: { ...specOf(u), withhold_incompatible: true }, revision: u.revision }),
+	run: () => changeServer(u.alias, { withhold_incompatible: true }),
 }) });
 
 /** Incompatible lists each problem with its providers and its fix. @param {{server: API.Upstream}} props */
