@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/test/internal/nodejs"
-	"github.com/mcpraft/mcpraft/test/internal/prereq"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 // notesServer is a stdio server whose only tool writes 2 KiB into its user's home.
