@@ -326,12 +326,19 @@ func (r *run) chooseAuditSettings(ctx context.Context, admin *adminapi.Client) e
 	if err != nil {
 		return err
 	}
-	put := &adminapi.PutAuditSettingsRequest{WriteOptions: cli.IdempotentWrite(), AuditSettings: now.AuditSettings}
-	at := slices.IndexFunc(put.Rules, func(rule adminapi.AuditRule) bool { return len(rule.Subjects)+len(rule.On) == 0 })
+	rules := now.Rules
+	at := slices.IndexFunc(rules, func(rule adminapi.AuditRule) bool { return len(rule.Subjects)+len(rule.On) == 0 })
 	if at < 0 {
-		at, put.Rules = len(put.Rules), append(put.Rules, adminapi.AuditRule{})
+		at = len(rules)
+		rules = append(rules, adminapi.AuditRule{})
 	}
-	put.IfMatch, put.WhenFull, put.Rules[at].Errors = info.Revision, adminapi.AuditDrop, record.ErrorsText
+	rules[at].Errors = record.ErrorsText
+	put := &adminapi.PutAuditSettingsRequest{WriteOptions: cli.IdempotentWrite()}
+	put.IfMatch = info.Revision
+	put.Patch, err = cli.FieldPatch{"when_full": adminapi.AuditDrop, "rules": rules}.Encode()
+	if err != nil {
+		return err
+	}
 	if _, _, err := admin.PutAuditSettings(ctx, put); err != nil {
 		r.app.Note("cannot change the audit settings, so the next run tries again: %s", err)
 		return nil
