@@ -36,6 +36,10 @@ type ApplySpec struct {
 	// follows a restore. It requires the admin role.
 	Resume bool `json:"resume,omitempty"`
 
+	// Patch makes the spec of each document a JSON merge patch of the stored object, except for a grant or a
+	// block, which is replaced. No owner changes, and an object that has an owner needs Force.
+	Patch bool `json:"patch,omitempty"`
+
 	// In a dry run, the window for [Plan.Impact], which ends now, such as `720h`. Requires `usage.read` and
 	// `users.read`.
 	Impact Duration `json:"impact,omitzero"`

@@ -29,12 +29,15 @@ var rules = strictyaml.Rules{
 type Set struct {
 	Documents []adminapi.Document
 	secrets   []secretRef
+	patches   bool // see ParsePatches
 }
 
 // Parse returns the documents in files. A file without documents is an error, because it is more
 // likely truncated than meant to be empty.
-func Parse(files []File) (*Set, error) {
-	s, kinds := new(Set), adminapi.DocumentKinds()
+func Parse(files []File) (*Set, error) { return parse(new(Set), files) }
+
+func parse(s *Set, files []File) (*Set, error) {
+	kinds := adminapi.DocumentKinds()
 	for _, f := range files {
 		nodes, err := strictyaml.ParseAll(f.Data)
 		if err != nil {
@@ -102,6 +105,9 @@ func (s *Set) add(kinds []adminapi.DocumentKind, f *File, n *strictyaml.Node) er
 	}
 	if inline := node.Get("secret"); inline != nil {
 		return errorAt(inline, "use value_file or value_env, so that the secret stays out of the file", "%s is not allowed", inline.Path)
+	}
+	if s.patches {
+		return s.addPatch(kinds[at], adminapi.Document{Kind: head.Kind, Name: head.Name, Source: position(f, n.Line)}, node)
 	}
 	spec := kinds[at].New()
 	if err := rules.Decode(node, spec); err != nil {

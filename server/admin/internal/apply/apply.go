@@ -32,6 +32,8 @@ func (h *Handlers) apply(ctx context.Context, c *operation.Call, r *adminapi.App
 	err := operation.RejectOptions(r.WriteOptions, true, true, "an apply is idempotent, and plan takes the place of a revision")
 	switch {
 	case err != nil:
+	case spec.Patch:
+		err = checkPatchOptions(&spec)
 	case spec.Resume && (len(spec.Documents) > 0 || spec.Owner != ""):
 		err = fault.New(fault.Invalid, "resume cannot be used with documents or owner: it applies the state directory")
 	case spec.Resume && !c.IsAdmin():

@@ -36,8 +36,12 @@ func (p *applier) commit(last *record.Applied, digest string, term uint64) (admi
 		command.Owner = "revert-" + p.Reverts
 		origin.Action = adminapi.OpRevert.String()
 	}
+	if p.Spec.Patch {
+		command = &fsm.ApplyChanges{Single: true, Drift: p.Drift}
+		origin.Forced = len(p.Drift) > 0
+	}
 	receipt, err := p.propose(planProposal{command: command, origin: origin, term: term})
-	if lost, ok := err.(*lostRace); ok { //nolint:errorlint // propose does not wrap it
+	if lost, ok := err.(*lostRace); ok && !p.Spec.Patch { //nolint:errorlint // propose does not wrap it
 		lost.sameOwner = appliedSince(p.Ctx, c, command.Owner, last.Revision)
 	}
 	if err != nil {

@@ -31,7 +31,7 @@ func (p *applier) build() (err error) {
 	h := p.h
 	p.Begin()
 	defer p.View.Close()
-	for _, step := range []func() error{p.loadOwners, p.declareRevert, p.decodeDocuments, p.planKinds, p.checkReferences, p.tryChangedVariables, p.checkReferrers, p.checkRevertedUpstreams, p.checkListings, p.planOwners, p.checkLockout} {
+	for _, step := range []func() error{p.loadOwners, p.declareRevert, p.completePatches, p.decodeDocuments, p.planKinds, p.checkReferences, p.tryChangedVariables, p.checkReferrers, p.checkRevertedUpstreams, p.checkListings, p.planOwners, p.checkLockout} {
 		if err := step(); err != nil {
 			return p.withPreventedLoss(err)
 		}

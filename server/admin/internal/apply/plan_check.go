@@ -62,7 +62,7 @@ func (p *applier) dangling(d *objects.Document, id record.ObjectID) error {
 	switch hidden := (id.Kind == record.KindServer || id.Kind == record.KindUpstream) && !p.Call.CanSeeServer(id.Name); {
 	case err != nil, hidden:
 		return err
-	case p.Spec.Force, existed.Kind == "" && !d.Changed:
+	case p.Spec.Force, p.Spec.Patch, existed.Kind == "" && !d.Changed:
 		p.Warn("%s refers to %s, which does not exist", d.ID(), id)
 		return nil
 	case p.Reverts != "":

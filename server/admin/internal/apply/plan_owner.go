@@ -80,6 +80,9 @@ func (p *applier) planOwners() error {
 	if p.Reverts != "" {
 		return nil
 	}
+	if p.Spec.Patch {
+		return p.overrideOwners()
+	}
 	var unowned []string
 	changes, kept := len(p.Result.Changes), 0
 	for _, k := range p.h.AllKinds {

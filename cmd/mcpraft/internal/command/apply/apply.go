@@ -39,6 +39,7 @@ func (p *planFlags) add(cmd *cobra.Command) {
 	f.BoolVar(&p.Adopt, "adopt", false, "take over objects that have no owner or another owner")
 	f.BoolVar(&p.AllowEmpty, "allow-empty", false, "allow --prune to remove all of the owner's objects")
 	f.BoolVar(&p.Force, "force", false, "allow locking yourself out, disconnecting accounts, sending stored keys to a new origin, and references to missing objects")
+	f.BoolVar(&p.Patch, "patch", false, "change only the fields that the documents have, and no owner; null resets a field")
 	f.BoolVar(&p.Resume, "resume", false, "use the nodes' state directory in place of --file, to revert drift or to continue after a restore")
 }
 
@@ -57,6 +58,9 @@ func (p *planFlags) parse(a *cli.App, cmd *cobra.Command) (*manifest.Set, error)
 			return nil, err
 		}
 		files = append(files, found...)
+	}
+	if p.Patch {
+		return manifest.ParsePatches(files)
 	}
 	return manifest.Parse(files)
 }
@@ -108,6 +112,8 @@ Kinds: ` + strings.Join(adminapi.DocumentKindNames(), ", ") + `.`,
 				return err
 			case check && p.Resume:
 				return cli.UsageError(cmd, errors.New("--check cannot be used with --resume"))
+			case check && p.Patch:
+				return cli.UsageError(cmd, errors.New("--check cannot be used with --patch; use --dry-run"))
 			case check:
 				return checkFiles(a, cmd, &p)
 			case p.DryRun:
