@@ -154,13 +154,6 @@ type Difference struct {
 	Adopt Remedy // stores the later version, which the merge does not store
 }
 
-// A Remedy describes an mcpraft command. The zero value means that no command exists.
-type Remedy struct {
-	Args  []string
-	Input []byte  // the standard input of Args
-	Write Command // replaces Args, for a record whose command needs the whole record in its API form
-}
-
 // Plan returns the differences that Machine.Recover will merge into view. It changes no state.
 func (c Merge) Plan(view *View, now record.LogTime) ([]Difference, error) {
 	return c.run(NewDraft(view, record.Principal{}, now).tx, view)

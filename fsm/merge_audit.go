@@ -11,7 +11,8 @@ import (
 // mergeAudit preserves the settings that record more requests, and those that record less about users.
 func mergeAudit(m *merging, own, later *record.AuditSettings) {
 	own, later = cmp.Or(own, new(record.AuditSettings)), cmp.Or(later, new(record.AuditSettings))
-	before, usage, flags := *own, own.UsageMode(), []string(nil)
+	before := *own
+	usage := own.UsageMode()
 	put := func() *PutAuditSettings {
 		stored := cmp.Or(auditSettings.get(m.t, m.key), new(record.AuditSettings))
 		return &PutAuditSettings{Settings: *own, IfRevision: stored.Revision}
@@ -19,27 +20,25 @@ func mergeAudit(m *merging, own, later *record.AuditSettings) {
 	if ranksHigher(later.UsageMode(), usage, record.UsageUsers, record.UsageTotals, record.UsageOff) {
 		usage = later.UsageMode()
 	}
-	if later.Calls && !own.Calls {
-		own.Calls, flags = true, append(flags, "--calls=false")
-	}
-	if own.Drop && !later.Drop {
-		own.Drop, flags = false, append(flags, "--when-full", "drop")
-	}
+	own.Calls = own.Calls || later.Calls
+	own.Drop = own.Drop && later.Drop
 	if own.UsageMode() != usage && m.later.version >= UsageSince {
-		own.Usage, flags = usage, append(flags, "--usage", cmp.Or(string(before.Usage), "default"))
+		own.Usage = usage
 	}
-	if len(flags) > 0 {
-		m.restrict("was tightened"+changedValues(valuesOf(&before), valuesOf(own)), put(), append([]string{"audit", "settings"}, flags...)...)
+	if own.Calls != before.Calls || own.Drop != before.Drop || own.Usage != before.Usage {
+		m.undo = EditOf(*own, before)
+		m.restrict("was tightened"+changedValues(valuesOf(&before), valuesOf(own)), put())
 	}
 	if rules, tightened := intersectAuditRules(own.Rules, later.Rules); tightened {
-		before, own.Rules = *own, rules
-		m.undo.Write = &PutAuditSettings{Settings: before}
+		before = *own
+		own.Rules = rules
+		m.undo = EditOf(*own, before)
 		m.restrict("has stricter rules"+changedValues(valuesOf(&before), valuesOf(own)), put())
 	}
 	before = *own
 	own.Rules, own.MaxAge, own.MaxBytes = later.Rules, later.MaxAge, later.MaxBytes
 	if change := changedValues(valuesOf(&before), valuesOf(own)); change != "" { // a change can protect users, or hide an intruder
-		m.adopt.Write = &PutAuditSettings{Settings: *later}
+		m.adopt = EditOf(before, *own)
 		m.list(Unresolved, "has other rules or retention, which is undone"+change)
 	}
 	listRemainingChanges(m, &auditSettings, own, later)

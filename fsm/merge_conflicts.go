@@ -10,7 +10,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/rest"
-	"github.com/mcpraft/mcpraft/internal/text/redact"
 )
 
 // This file handles the changes that can be a protection as well as an intruder's work. The restored version
@@ -21,9 +20,10 @@ import (
 const maxWithheldOperations = 100
 
 // suspend disables the current upstream until an administrator chooses a version. steps must precede adopt.
-func (m *merging) suspend(change, steps string, adopt []string) {
+func (m *merging) suspend(change, steps string, adopt Remedy) {
 	u, revision := m.t.upstream(m.id.Name)
-	u.Disabled, m.adopt.Args = true, adopt
+	u.Disabled = true
+	m.adopt = adopt
 	m.restrict(change+m.by("disabling it")+steps, &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "enable", u.Alias)
 }
 
@@ -43,39 +43,6 @@ func upstreamConflicts(own *record.Upstream, later record.Upstream) []string {
 		later.Overrides = own.Overrides
 	}
 	return Conflicts(own, &later)
-}
-
-// adoptArguments returns the command that gives the fields of an upstream their later values. It returns nil
-// if a value can be a secret, or needs other flags.
-func adoptArguments(later *record.Upstream, fields []string) []string {
-	if len(fields) == 0 || later.HasRedactedURL() || slices.ContainsFunc(later.URLs(), func(url string) bool { return redact.URL(url) != url }) {
-		return nil
-	}
-	flags := map[string][]string{
-		"url": {"url", later.URL}, "fallback_urls": append([]string{"fallback-url"}, later.FallbackURLs...), "command": {"command", later.Command},
-		"weights":     {"weights", strings.Join(strings.Fields(strings.Trim(fmt.Sprint(later.Weights), "[]")), ",")},
-		"host_header": {"host-header", later.HostHeader}, "server_name": {"server-name", later.ServerName},
-		"credential": {"credential", later.Credential}, "client_credential": {"client-credential", later.ClientCredential},
-		"header_credential": {"header-credential", later.HeaderCredential}, "secret_ref": {"secret", later.SecretRef},
-		"identity_header": {"identity-header", later.IdentityHeader}, "protocol_version": {"protocol-version", later.ProtocolVersion},
-	}
-	args := []string{"upstreams", "set", later.Alias}
-	for _, field := range fields {
-		flag := flags[field]
-		switch {
-		case flag == nil:
-			return nil
-		case cmp.Or(flag[1:]...) == "":
-			args = append(args, "--unset", flag[0])
-			continue
-		case field == "weights":
-			args = append(args, "--balance", later.Balance)
-		}
-		for _, value := range flag[1:] {
-			args = append(args, "--"+flag[0], value)
-		}
-	}
-	return args
 }
 
 // mergeCredential suspends the upstreams and external checks of a changed credential. A secret can select a
@@ -106,7 +73,7 @@ func mergeCredential(m *merging, own, later *record.Credential) {
 		u, _ := m.t.upstream(m.id.Name)
 		next := laterRecord[record.Upstream](m, upstreams.keyOf(0, m.id.Name))
 		if m.id.Kind == record.KindUpstream && !u.Disabled && next != nil && !next.Disabled && slices.Contains(next.References(), id) {
-			m.suspend(change, "; for the later version, first set the credential again", nil)
+			m.suspend(change, "; for the later version, first set the credential again", Remedy{})
 		}
 	}
 	prefix := string(kindKey(tableObject, 0, record.GuardrailKind))
@@ -192,6 +159,6 @@ func (m *merging) withholdOperations(own *record.Upstream, list, next []record.O
 	}
 	if len(reasons) > 0 && !oneByOne && !own.Disabled {
 		own.Disabled = true
-		m.suspend(fmt.Sprintf("has %d changed operations, too many to hide", len(reasons)), "", nil)
+		m.suspend(fmt.Sprintf("has %d changed operations, too many to hide", len(reasons)), "", Remedy{})
 	}
 }

@@ -30,8 +30,11 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		_, revision := m.t.upstream(own.Alias)
 		return &PutUpstream{Upstream: *own, IfRevision: revision}
 	}
-	set := func(flags ...string) []string { return append([]string{"upstreams", "set", own.Alias}, flags...) }
-	before, disable := *own, "was disabled"
+	restrict := func(change string, lifted record.Upstream) {
+		m.undo = EditOf(*own, lifted)
+		m.restrict(change, put())
+	}
+	disable := "was disabled"
 	if later == nil || later.Created != own.Created && own.Compare(later).Has(record.ClassAddress|record.ClassIdentity) { // the alias was reused
 		later, disable = new(*own), "was removed"+m.by("disabling it")
 		later.Disabled = true
@@ -41,73 +44,82 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		m.restrict(disable, put(), "upstreams", "enable", own.Alias)
 	}
 	if ranksHigher(later.RequireSandbox, own.RequireSandbox, record.SandboxShield, record.SandboxStrict) && own.Transport == later.Transport {
+		lifted := *own
 		own.RequireSandbox = later.RequireSandbox
-		m.restrict("requires the sandbox "+own.RequireSandbox, put(), set("--require-sandbox", cmp.Or(before.RequireSandbox, record.SandboxOff))...)
+		restrict("requires the sandbox "+own.RequireSandbox, lifted)
 	}
 	if later.WithholdIncompatible && !own.WithholdIncompatible && own.Transport == later.Transport {
+		lifted := *own
 		own.WithholdIncompatible = true
-		m.restrict("withholds incompatible tools", put(), set("--unset", "withhold-incompatible")...)
+		restrict("withholds incompatible tools", lifted)
 	}
 	if own.EventWebhooks && !later.EventWebhooks {
+		lifted := *own
 		own.EventWebhooks = false
-		m.restrict("no longer allows event webhooks", put(), set("--event-webhooks")...)
+		restrict("no longer allows event webhooks", lifted)
 	}
 	if own.Transport == later.Transport && later.ResultLimit() < own.ResultLimit() {
+		lifted := *own
 		own.MaxResult = later.MaxResult
-		undo := set("--max-result", fmt.Sprint(before.MaxResult, "B"))
-		if before.MaxResult == 0 {
-			undo = set("--unset", "max-result")
-		}
-		m.restrict("truncates results earlier", put(), undo...)
+		restrict("truncates results earlier", lifted)
 	}
 	if !containsAll(later.ForwardHeaders, own.ForwardHeaders) {
-		undo := set()
-		for _, name := range own.ForwardHeaders {
-			undo = append(undo, "--forward-header", name)
-		}
-		own.ForwardHeaders = slices.DeleteFunc(own.ForwardHeaders, func(name string) bool { return !slices.Contains(later.ForwardHeaders, name) })
-		m.restrict("receives fewer client headers", put(), undo...)
+		lifted := *own
+		own.ForwardHeaders = slices.DeleteFunc(slices.Clone(own.ForwardHeaders), func(name string) bool { return !slices.Contains(later.ForwardHeaders, name) })
+		restrict("receives fewer client headers", lifted)
 	}
-	m.mergeCacheRules(own, later.Cache, put) // first, because separate sessions rule out public results
+	// The cache comes before the session mode, because separate sessions rule out public results.
+	if rules, changes := mergeCacheRules(own.Cache, later.Cache); len(changes) > 0 {
+		lifted := *own
+		own.Cache = rules
+		restrict(strings.Join(changes, "; "), lifted)
+	}
 	if later.Files == record.FilesKeep && own.Files != record.FilesKeep && own.Transport == later.Transport {
-		own.Files, own.Recovery = later.Files, later.Recovery // the nodes still have the homes
-		m.restrict("keeps its files", put(), set("--local-files", record.FilesDiscard, "--recovery", cmp.Or(before.Recovery, record.RecoverRestart))...)
+		lifted := *own
+		lifted.Files = record.FilesDiscard // the default of a document is keep
+		own.Files = later.Files            // the nodes still have the homes
+		own.Recovery = later.Recovery
+		restrict("keeps its files", lifted)
 	}
 	separates := ranksHigher(sessionModeOf(later), sessionModeOf(own), record.ModeShared, record.ModePerPrincipal, record.ModePerSession, record.ModePerCall)
 	if separates && own.Transport == later.Transport {
-		own.SessionMode, own.Recovery = sessionModeOf(later), later.Recovery // takeover requires a shared process
+		lifted := *own
+		if own.Transport == record.TransportStdio { // the default of a document depends on its credential
+			lifted.SessionMode = sessionModeOf(own)
+		}
+		own.SessionMode = sessionModeOf(later)
+		own.Recovery = later.Recovery // takeover requires a shared process
 		if own.Files == record.FilesKeep && own.MovesOnFailure() {
 			own.Recovery = record.RecoverRestart
 		}
-		undo := set("--session-mode", sessionModeOf(&before))
-		if own.Transport == record.TransportStdio {
-			undo = append(undo, "--recovery", cmp.Or(before.Recovery, record.RecoverRestart))
-		}
-		m.restrict("no longer shares its sessions or processes as widely", put(), undo...)
+		restrict("no longer shares its sessions or processes as widely", lifted)
 	}
 	if pinned := ranksHigher(later.Pin, own.Pin, record.PinChanges, record.PinEverything); pinned && own.Transport == record.TransportClient && !own.Disabled {
 		own.Disabled = true // it has no listing to pin
 		m.restrict("was pinned to "+later.Pin+m.by("disabling it"), put(), "upstreams", "enable", own.Alias)
 	} else if pinned && own.Transport != record.TransportClient {
+		lifted := *own
 		own.Pin = later.Pin
+		m.undo = EditOf(*own, lifted)
 		m.preserve(Restriction, "was pinned to "+own.Pin, func() error {
 			err := m.t.applyRecovered(put())
 			if listing := m.t.slice(record.SliceID{Alias: own.Alias}); err == nil && listing != nil {
 				m.t.setReviewBaseline(nil, listing) // the next listing would approve the changes since the point
 			}
 			return err
-		}, set("--pin", cmp.Or(before.Pin, "report"))...)
+		})
 	}
 	m.mergeOverrides(own, later.Overrides, put)
 	mergeOperations(m, own, later, put)
 	own.Operations = later.Operations // mergeOperations has named them
 	fields := upstreamConflicts(own, *later)
-	adopt, steps := adoptArguments(later, fields), m.missingCredentials(later.References())
+	adopt := adoptionOf(own, later, fields)
+	steps := m.missingCredentials(later.References())
 	switch {
 	case len(fields) > 0 && !own.Disabled:
 		m.suspend("was changed in "+strings.Join(fields, ", "), steps, adopt)
-	case adopt != nil:
-		m.adopt.Args = adopt
+	case adopt.Edit != nil:
+		m.adopt = adopt
 		m.list(Undone, describeChange(&upstreams.table, own, later)+steps)
 		return
 	}
@@ -203,8 +215,8 @@ func mergeSessionSettings(m *merging, own, later *record.SessionSettings) {
 	both := *own
 	both.TTL, both.MaxTotal, both.MaxPerPrincipal = min(own.TTL, later.TTL), min(own.MaxTotal, later.MaxTotal), min(own.MaxPerPrincipal, later.MaxPerPrincipal)
 	if both != *own {
-		m.restrict("has lower limits"+changedValues(valuesOf(own), valuesOf(&both)), &PutSessionSettings{Settings: both}, "sessions", "settings", "set",
-			"--ttl", (time.Duration(own.TTL) * time.Millisecond).String(), "--max-total", fmt.Sprint(own.MaxTotal), "--max-per-principal", fmt.Sprint(own.MaxPerPrincipal))
+		m.undo = EditOf(both, *own)
+		m.restrict("has lower limits"+changedValues(valuesOf(own), valuesOf(&both)), &PutSessionSettings{Settings: both})
 		listRemainingChanges(m, &sessionSettings, &both, later)
 	}
 }
@@ -397,7 +409,8 @@ func keepStricter[T any](m *merging, c *collection[T], own, later *T, covers fun
 	_, revision := c.find(m.t, name)
 	undo := []string{m.kind.name + "s", "rm", name}
 	if own != nil && name == m.id.Name {
-		undo, m.undo.Write = nil, put(own, name, 0)
+		undo = nil
+		m.undo = replacementOf(put(later, name, 0), put(own, name, 0))
 	}
 	command := put(later, name, revision)
 	m.command = command

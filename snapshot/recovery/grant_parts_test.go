@@ -53,8 +53,11 @@ func TestARestoreRetainsTheRevocationOfEachPart(t *testing.T) {
 		if strings.Join(got, " ") != c.want || len(d.change.RemoveGrants) > 0 {
 			t.Errorf("%+v: the parts are %q, and %v are removed", c, got, d.change.RemoveGrants)
 		}
-		if c.want != "" && len(d.List[0].Undo) != 1+len(strings.Fields(c.point)) {
-			t.Errorf("%+v: the commands to undo it are %q", c, d.List[0].Undo)
+		if c.want == "" {
+			continue
+		}
+		if undone := d.List[0].Undo[0].Edit.To.(*record.Grant); len(undone.Parts()) != len(strings.Fields(c.point)) {
+			t.Errorf("%+v: undoing it stores %+v", c, undone)
 		}
 	}
 }

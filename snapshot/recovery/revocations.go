@@ -7,7 +7,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -17,7 +16,13 @@ import (
 // A Revocation is a removal of access, or an erasure of audit events, after the restored point.
 type Revocation struct {
 	What string
-	Undo [][]string // the arguments of the mcpraft commands that lift it after it was preserved; nil if none can
+	Undo []UndoStep // lift it after it was preserved; nil if nothing can
+}
+
+// An UndoStep is a remedy for one object.
+type UndoStep struct {
+	fsm.Remedy
+	Object record.ObjectID // zero if its owner does not matter
 }
 
 // Revocations holds the revocations after the restored point.
@@ -47,12 +52,11 @@ func (l *Later) Revocations(view *fsm.View, now record.LogTime) (Revocations, er
 	d.tokens()
 	if settings, old := after.access.Settings, before.access.Settings; settings != old {
 		d.change.Settings = &settings
-		what, args := "access mode was changed to "+settings.Mode.String(), []string{"auth", "mode", old.Mode.String()}
+		what := "access mode was changed to " + settings.Mode.String()
 		if settings.Disclose != old.Disclose || settings.MaxStaleness != old.MaxStaleness {
 			what = "access settings were tightened"
-			args = append(args, fmt.Sprint("--disclose=", old.Disclose), "--max-staleness", (time.Duration(old.MaxStaleness) * time.Millisecond).String())
 		}
-		d.add(what, d.forced(record.KindAccess, "", args...))
+		d.add(what, stepFor(record.KindAccess, "", fsm.EditOf(settings, old)))
 	}
 	if !reflect.DeepEqual(d.change, fsm.ChangeAccess{IfRevision: before.access.Revision}) {
 		d.Commands = append(d.Commands, &d.change)
@@ -70,44 +74,15 @@ type rulesDiff struct {
 	change        fsm.ChangeAccess
 }
 
-func (d *rulesDiff) add(what string, undo ...[]string) {
+func (d *rulesDiff) add(what string, undo ...UndoStep) {
 	d.List = append(d.List, Revocation{what, undo})
 }
 
-// forced returns the arguments of a command that changes an object, with --force if files manage the object.
-func (d *rulesDiff) forced(kind, name string, args ...string) []string {
-	if owned, _ := d.view.Ownership(0, record.ObjectID{Kind: kind, Name: name}); owned.Owner != "" { // otherwise the command's error says so
-		return append(slices.Clip(args), "--force")
-	}
-	return args
+func stepFor(kind, name string, remedy fsm.Remedy) UndoStep {
+	return UndoStep{Remedy: remedy, Object: record.ObjectID{Kind: kind, Name: name}}
 }
 
 func (d *rulesDiff) expired(t record.LogTime) bool { return t != 0 && t <= d.now }
-
-// expiryFlag returns the --for flag for a rule that expires at t, or nil if it never expires.
-func (d *rulesDiff) expiryFlag(t record.LogTime) []string {
-	if t == 0 {
-		return nil
-	}
-	return []string{"--for", (t.Time().Sub(d.now.Time()).Truncate(time.Second) + time.Second).String()}
-}
-
-// flags returns the flag once for each value.
-func flags(name string, values ...string) (args []string) {
-	for _, v := range values {
-		if v != "" {
-			args = append(args, name, v)
-		}
-	}
-	return args
-}
-
-func roleFlags(roles []record.HeldRole) (args []string) {
-	for _, h := range roles {
-		args = append(args, "--role", strings.TrimSuffix(h.Role+"@"+strings.Join(h.On, ","), "@"))
-	}
-	return args
-}
 
 func (d *rulesDiff) tokens() {
 	for _, name := range slices.Sorted(maps.Keys(d.before.tokens)) {
@@ -116,9 +91,10 @@ func (d *rulesDiff) tokens() {
 		if d.expired(old.Expires) {
 			continue
 		}
+		create := stepFor(record.KindToken, name, fsm.Remedy{Write: &fsm.PutToken{Token: old}})
 		if !remains || d.expired(t.Expires) {
 			d.Commands = append(d.Commands, &fsm.RevokeToken{Name: name})
-			d.add("API token "+name+" was revoked, replaced, or lost its roles; its secret stays invalid", d.createToken(&old))
+			d.add("API token "+name+" was revoked, replaced, or lost its roles; its secret stays invalid", create)
 			continue
 		}
 		narrowed, shortened := !slices.EqualFunc(t.Roles, old.Roles, sameRole), t.Expires != old.Expires || len(t.Scopes) != len(old.Scopes)
@@ -126,29 +102,16 @@ func (d *rulesDiff) tokens() {
 			d.Commands = append(d.Commands, &fsm.PutToken{Token: t, IfRevision: old.Revision})
 		}
 		if narrowed {
-			args := append(d.forced(record.KindToken, name, "token", "roles", name), roleFlags(old.Roles)...)
-			if len(old.Roles) == 0 {
-				args = append(args, "--role", "")
-			}
-			d.add("roles of API token "+name+" were narrowed", args)
+			lifted := t
+			lifted.Roles = record.TokenRoles(old.Roles, old.Admin) // a token cannot lose its last role
+			d.add("roles of API token "+name+" were narrowed", stepFor(record.KindToken, name, fsm.EditOf(t, lifted)))
 		}
 		if shortened {
 			what := fmt.Sprintf("API token %s expires earlier or lost scopes (expires: %s; scopes: %q)", name, t.Expires.Time().Format(time.RFC3339), t.Scopes)
-			d.add(what, []string{"token", "revoke", name}, d.createToken(&old))
+			revoke := UndoStep{Args: []string{"token", "revoke", name}}
+			d.add(what, revoke, create)
 		}
 	}
-}
-
-// createToken returns the command that creates a token like t, with a new secret.
-func (d *rulesDiff) createToken(t *record.Token) []string {
-	args := d.forced(record.KindToken, t.Name, "token", "create", t.Name)
-	if t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) {
-		args = append(args, "--for", t.Principal.String())
-	}
-	if t.Admin {
-		args = append(args, "--admin")
-	}
-	return slices.Concat(args, roleFlags(t.Roles), flags("--scope", t.Scopes...), flags("--client", t.ClientID))
 }
 
 func (d *rulesDiff) blocks() {
@@ -158,14 +121,15 @@ func (d *rulesDiff) blocks() {
 		if b == old || d.expired(b.Until) {
 			continue
 		}
-		what, undo := " was blocked", d.forced(record.KindBlock, subject, "auth", "unblock", subject)
+		what := " was blocked"
+		undo := fsm.Remedy{Args: []string{"auth", "unblock", subject}}
 		if b.Kind == record.BlockOffboarding {
 			what = " was offboarded"
 		}
 		if wasBlocked && !d.expired(old.Until) {
-			undo = slices.Concat([]string{"auth", "block", subject}, flags("--reason", old.Reason), d.expiryFlag(old.Until))
+			undo = fsm.EditOf(b, old)
 		}
-		d.add(subject+what, undo)
+		d.add(subject+what, stepFor(record.KindBlock, subject, undo))
 		if d.view.Meta().ClusterVersion < fsm.OffboardingSince {
 			b.Kind = 0 // IsOffboarded then relies on the revocation, which the merge preserves
 		}
@@ -179,32 +143,30 @@ func (d *rulesDiff) grants() {
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(d.before.grants), order) {
 		old := d.before.grants[id]
-		command := func(verb string) []string {
-			return d.forced(record.KindGrant, record.GrantName(id.Role, id.Subject), "auth", verb, id.Role, id.Subject)
-		}
 		what := "grant of role " + id.Role + " to " + id.Subject
 		g, remains := d.after.grants[id]
 		was, left := d.unexpired(&old), d.unexpired(&g)
-		var grant [][]string
-		for _, part := range was {
-			grant = append(grant, slices.Concat(command("grant"), flags("--on", part.On...), flags("--scope", part.Scopes...), d.expiryFlag(part.Expires)))
+		var undo []UndoStep
+		if len(was) > 0 {
+			name := record.GrantName(id.Role, id.Subject)
+			undo = []UndoStep{stepFor(record.KindGrant, name, fsm.EditOf(g, record.GrantOf(was)))}
 		}
 		switch {
 		case remains && (reflect.DeepEqual(g, old) || len(was) > 0 && reflect.DeepEqual(left, was)):
 		case !remains || len(left) == 0:
 			d.change.RemoveGrants = append(d.change.RemoveGrants, id)
 			if slices.Contains(d.change.RemoveRoles, id.Role) {
-				grant = slices.Insert(grant, 0, d.putRole(id.Role))
+				undo = slices.Insert(undo, 0, d.putRole(id.Role))
 			}
 			if len(was) > 0 {
-				d.add(what+" was revoked", grant...)
+				d.add(what+" was revoked", undo...)
 			}
 		default:
 			if d.before.version < fsm.GrantPartsSince {
 				left = left[:1]
 			}
 			d.change.PutGrants = append(d.change.PutGrants, record.GrantOf(left))
-			d.add(what+" was narrowed", slices.Insert(grant, 0, command("revoke"))...)
+			d.add(what+" was narrowed", undo...)
 		}
 	}
 }
@@ -226,19 +188,9 @@ func (d *rulesDiff) roles() {
 	}
 }
 
-// putRole returns the command that stores the restored version of a role.
-func (d *rulesDiff) putRole(name string) []string {
-	r, stored := d.before.roles[name], d.after.roles[name]
-	on, except := splitResources(r.Resources)
-	args := slices.Concat(d.forced(record.KindRole, name, "auth", "roles", "put", name, "--permissions", strings.Join(r.Permissions, ",")),
-		flags("--on", on...), flags("--except", except...), flags("--when", r.When), flags("--description", r.Description))
-	if _, added := splitResources(stored.Resources); len(except) == 0 && len(added) > 0 {
-		args = append(args, "--no-except")
-	}
-	if r.When == "" && stored.When != "" {
-		args = append(args, "--no-when")
-	}
-	return args
+// putRole returns the step that stores the restored version of a role.
+func (d *rulesDiff) putRole(name string) UndoStep {
+	return stepFor(record.KindRole, name, fsm.EditOf(d.after.roles[name], d.before.roles[name]))
 }
 
 // erasures adds the erasures, with the change events in view that they apply to.

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -38,6 +39,27 @@ func (p *past) change(commands ...fsm.Command) {
 	}
 }
 
+// describeStep returns the command of a step, or the record that the step stores.
+func describeStep(step UndoStep) string {
+	if put, ok := step.Write.(*fsm.PutToken); ok {
+		return fmt.Sprintf("create the token %s for %v", put.Token.Name, put.Token.Principal)
+	}
+	if step.Edit == nil {
+		return strings.Join(step.Args, " ")
+	}
+	switch to := step.Edit.To.(type) {
+	case *record.Token:
+		return fmt.Sprintf("token %s: %v", to.Name, to.Roles)
+	case *record.Role:
+		return fmt.Sprintf("role %s: %v on %v when %q", to.Name, to.Permissions, to.Resources, to.When)
+	case *record.Grant:
+		return fmt.Sprintf("grant %s to %s on %v with %v", to.Role, to.Subject, to.On, to.Scopes)
+	case *record.AccessSettings:
+		return fmt.Sprintf("mode %v, staleness %d", to.Mode, to.MaxStaleness)
+	}
+	return fmt.Sprint(step.Edit.To)
+}
+
 func TestRevocationsAreNamedAndCarriedOverWithoutAddingAccess(t *testing.T) {
 	const bob = "user:corp#bob"
 	now := start.Add(time.Hour)
@@ -58,8 +80,9 @@ func TestRevocationsAreNamedAndCarriedOverWithoutAddingAccess(t *testing.T) {
 	erase := func(user string) *fsm.EraseAudit {
 		return &fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf(user)}}
 	}
-	create, putGrant := "token create ci --for "+alice.String(), "auth grant crm "+bob+" --on server/crm"
-	const putRole = "auth roles put crm --permissions tools.call,prompts.get --on server/crm --on server/wiki"
+	create := "create the token ci for " + alice.String()
+	const putGrant = "grant crm to " + bob + " on [server/crm] with []"
+	const putRole = `role crm: [tools.call prompts.get] on [server/crm server/wiki] when ""`
 	type commands = []fsm.Command
 	for name, c := range map[string]struct {
 		later commands
@@ -67,7 +90,7 @@ func TestRevocationsAreNamedAndCarriedOverWithoutAddingAccess(t *testing.T) {
 	}{
 		"token revoked":   {commands{&fsm.RevokeToken{Name: "ci"}}, create},
 		"token replaced":  {commands{&fsm.RevokeToken{Name: "ci"}, token(2)}, create},
-		"token narrowed":  {commands{token(1, record.HeldRole{Role: "crm", On: []string{"server/crm"}})}, "token roles ci --role "},
+		"token narrowed":  {commands{token(1, record.HeldRole{Role: "crm", On: []string{"server/crm"}})}, "token ci: [{user [] false}]"},
 		"token widened":   {commands{token(1, record.HeldRole{Role: record.RoleAdmin})}, ""},
 		"token swapped":   {commands{token(1, record.HeldRole{Role: record.RoleViewer})}, create},
 		"block":           {commands{block(0)}, "auth unblock " + bob},
@@ -77,17 +100,17 @@ func TestRevocationsAreNamedAndCarriedOverWithoutAddingAccess(t *testing.T) {
 		"grant revoked":   {commands{&fsm.ChangeAccess{RemoveGrants: revoke}}, putGrant},
 		"grant narrowed": {
 			commands{grant(record.Grant{On: []string{"tool/crm/read", "server/hr"}, Scopes: []string{"mfa"}})},
-			"auth revoke crm " + bob + "; " + putGrant,
+			putGrant,
 		},
 		"grant widened": {commands{grant(record.Grant{})}, ""},
 		"role removed":  {commands{&fsm.ChangeAccess{RemoveGrants: revoke, RemoveRoles: []string{"crm"}}}, putRole + "; " + putRole + "; " + putGrant},
 		"role narrowed": {
 			commands{role("tools.call upstreams.put", "server/crm server/hr !tool/crm/delete", "args.n < 5")},
-			putRole + " --no-except --no-when",
+			putRole,
 		},
 		"role widened":    {commands{role("*", "*", "")}, ""},
-		"mode":            {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{Mode: record.AccessEnforce}}}, "auth mode open"},
-		"staleness":       {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{MaxStaleness: 30_000}}}, "auth mode open --disclose=false --max-staleness 0s"},
+		"mode":            {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{Mode: record.AccessEnforce}}}, "mode open, staleness 0"},
+		"staleness":       {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{MaxStaleness: 30_000}}}, "mode open, staleness 0"},
 		"erasure":         {commands{erase(record.UserOf(alice).String())}, "audit events of " + record.UserOf(alice).String()},
 		"unknown erasure": {commands{erase("user:corp#eve")}, "audit events of a user (user:ISSUER#NAME with SHA-256 " + record.ErasureOf("user:corp#eve").String() + ")"},
 		"erasure of a later user": {
@@ -127,8 +150,8 @@ func TestRevocationsAreNamedAndCarriedOverWithoutAddingAccess(t *testing.T) {
 						if who, _, erased := strings.Cut(r.What, " were erased"); erased {
 							got = append(got, who)
 						}
-						for _, args := range r.Undo {
-							got = append(got, strings.Join(args, " "))
+						for _, step := range r.Undo {
+							got = append(got, describeStep(step))
 						}
 					}
 					return fsm.Recovery{Actor: alice, Now: now, Commands: found.Commands}, err

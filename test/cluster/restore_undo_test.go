@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
@@ -17,20 +18,7 @@ func TestThePlanUndoesEachPreservedChange(t *testing.T) {
 		c.EnableArchive()
 		c.StartAll()
 		c.AwaitBackup()
-		run := func(lines ...string) {
-			t.Helper()
-			for _, line := range lines {
-				for input, args := range clustertest.PrintedCommands(line) {
-					var out clustertest.Output
-					if code := (clustertest.Command{
-						Home: c.Dir, Args: args, Env: []string{"MCPRAFT_ADDR=" + c.Nodes[0].Admin, "MCPRAFT_TOKEN=" + c.Token},
-						Stdin: strings.NewReader(input), Stdout: &out, Stderr: &out,
-					}).Run(t.Context(), t); code != 0 {
-						t.Errorf("%s: exit %d: %s", line, code, out.String())
-					}
-				}
-			}
-		}
+		run := func(lines ...string) { runPrinted(t, c, lines...) }
 		c.WriteFile("shop.yaml", `{"kind":"upstream","name":"shop","spec":{"url":"`+api.URL+`","operations":[
 			{"name":"orders","request":"GET /orders","arguments":{"tenant":{"in":"query"}}}, {"name":"ping","request":"GET /ping"}]}}`)
 		c.Says(0, "apply -f shop.yaml --wait")
@@ -39,8 +27,8 @@ func TestThePlanUndoesEachPreservedChange(t *testing.T) {
 			"mcpraft upstreams add wiki "+api.URL+" --wait 0",
 			"mcpraft upstreams cache shop --tool ping --ttl 1m --force", "mcpraft upstreams cache shop --tool orders --ttl 1m --force",
 			"mcpraft auth roles put sales --on server/crm --description 'The sales team'", "mcpraft auth roles put wide --on server/crm,server/wiki",
-			"mcpraft auth grant sales anyone", "mcpraft auth grant wide anyone --on server/crm,server/wiki",
-			"mcpraft auth mode observe", "mcpraft token create agent", "mcpraft token create leaked --role user@server/crm",
+			"mcpraft auth grant sales anyone --for 1h", "mcpraft auth grant wide anyone --on server/crm,server/wiki",
+			"mcpraft auth mode observe", "mcpraft token create agent --role user", "mcpraft token create leaked --role user@server/crm",
 			"mcpraft virtual put desk --tools shop__orders,shop__ping", "mcpraft virtual put gone --tools shop__ping",
 			"mcpraft guardrails put tight --on shop__orders --action block", "mcpraft guardrails put other --on shop__ping --action block",
 			"mcpraft limits put calls --limit 100 --window 1m --on server/crm",
@@ -49,7 +37,8 @@ func TestThePlanUndoesEachPreservedChange(t *testing.T) {
 			`printf %s '{"rules":[{"action":"deny","protocol":"tcp","source":"10.1.0.0/16"}]}' | mcpraft firewall put -`,
 			"mcpraft tools hide wiki__old", "mcpraft pitr label point",
 		)
-		export := func() string { return regexp.MustCompile(`(?m)^  expires: .*`).ReplaceAllString(c.Must("export"), "") } // a token is created again
+		tokenExpiry := regexp.MustCompile(`(?m)(^  keep_secret: true\n)  expires: .*`) // a token is created again
+		export := func() string { return tokenExpiry.ReplaceAllString(c.Must("export"), "$1") }
 		want := export()
 		run(
 			"mcpraft upstreams set crm --wait 0 --session-mode per_session --forward-header X-A --unset event-webhooks --pin changes --withhold-incompatible",
@@ -71,6 +60,7 @@ func TestThePlanUndoesEachPreservedChange(t *testing.T) {
 		if export() == want {
 			t.Fatal("the restore preserved nothing")
 		}
+		time.Sleep(time.Minute) // a grant must end when it did, however late its command runs
 		for _, r := range plan.Revocations {
 			if t.Log(r.What, ": ", r.Undo); r.Undo == "" {
 				t.Fatal("no command undoes it")
@@ -79,6 +69,9 @@ func TestThePlanUndoesEachPreservedChange(t *testing.T) {
 		}
 		if got := export(); got != want {
 			t.Errorf("after the plan's commands, the export is\n%s\nwant\n%s", got, want)
+		}
+		if owners := c.Must("owners"); strings.Contains(owners, "crm") || !strings.Contains(owners, "shop") {
+			t.Errorf("the plan's commands have changed the owners:\n%s", owners)
 		}
 	})
 }
@@ -98,4 +91,43 @@ func TestARestoreOfTooEarlyAPointRevokesNothing(t *testing.T) {
 			t.Errorf("the second restore preserves %+v", plan.Revocations)
 		}
 	})
+}
+
+func TestThePlanAdoptsALaterAddress(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		api := clustertest.NewServer(http.NotFoundHandler())
+		defer api.Close()
+		c := clustertest.New(t, "e2e", 1)
+		c.EnableArchive()
+		c.StartAll()
+		c.AwaitBackup()
+		c.MustAll("upstreams add crm "+api.URL+"/old --wait 0 --host-header old.example", "pitr label point",
+			"upstreams set crm --url "+api.URL+"/new --wait 0 --unset host-header --protocol-version 2025-06-18")
+		want := c.Must("export")
+		plan := c.RestoreWithPlan("point", true)
+		if len(plan.Revocations) != 1 {
+			t.Fatalf("the plan is %+v", plan)
+		}
+		runPrinted(t, c, plan.Revocations[0].UseLater)
+		if got := c.Must("export"); got != want {
+			t.Errorf("after %s, the export is\n%s\nwant\n%s", plan.Revocations[0].UseLater, got, want)
+		}
+	})
+}
+
+// runPrinted runs shell lines as a plan prints them.
+func runPrinted(t *testing.T, c *clustertest.Cluster, lines ...string) {
+	t.Helper()
+	for _, line := range lines {
+		for input, args := range clustertest.PrintedCommands(line) {
+			var out clustertest.Output
+			command := clustertest.Command{
+				Home: c.Dir, Args: args, Env: []string{"MCPRAFT_ADDR=" + c.Nodes[0].Admin, "MCPRAFT_TOKEN=" + c.Token},
+				Stdin: strings.NewReader(input), Stdout: &out, Stderr: &out,
+			}
+			if code := command.Run(t.Context(), t); code != 0 {
+				t.Errorf("%s: exit %d: %s", line, code, out.String())
+			}
+		}
+	}
 }

@@ -116,14 +116,15 @@ func TestEveryRecoveryNamesRevocationsAndIsAudited(t *testing.T) {
 	n.run("token roles agent --role user@server/crm", "token revoke leaked", "auth block user:mcpraft#mallory --reason stolen",
 		"auth revoke crm anyone", "auth grant crm anyone --on server/crm",
 		"auth roles put crm --permissions tools.call --on server/crm --except tool/crm/delete", "auth roles rm old --revoke")
-	const permissions = " --permissions tools.call,prompts.get,resources.read"
+	const permissions = `"permissions":["tools.call","prompts.get","resources.read"]`
+	putOld := patchCommand(`{"kind":"role","name":"old","spec":{` + permissions + `,"resources":["server/old"]}}`)
 	want := []string{
 		"mcpraft auth unblock 'user:mcpraft#mallory'",
-		"mcpraft auth roles put crm" + permissions + " --on server/crm --on server/hr --no-except",
-		"mcpraft auth roles put old" + permissions + " --on server/old",
-		"mcpraft auth revoke crm anyone && mcpraft auth grant crm anyone",
-		"mcpraft auth roles put old" + permissions + " --on server/old && mcpraft auth grant old anyone",
-		"mcpraft token roles agent --role ''",
+		patchCommand(`{"kind":"role","name":"crm","spec":{` + permissions + `,"resources":["server/crm","server/hr"]}}`),
+		putOld,
+		grantCommand("crm"),
+		putOld + " && " + grantCommand("old"),
+		patchCommand(`{"kind":"token","name":"agent","spec":{"roles":[{"role":"user"}]}}`),
 		"mcpraft token create leaked",
 	}
 	n.run("pitr flush", "backup verify "+taken.ID+" --level drill")
@@ -270,6 +271,16 @@ func TestRestoreKeepsWhatTheMachineHas(t *testing.T) {
 	}
 }
 
+// patchCommand returns the command with which a plan applies a document.
+func patchCommand(document string) string {
+	return "printf %s '" + document + "' | mcpraft apply --patch -f -"
+}
+
+// grantCommand returns the command with which a plan grants a role to anyone.
+func grantCommand(role string) string {
+	return patchCommand(`{"kind":"grant","spec":{"subject":"anyone","role":"` + role + `"}}`)
+}
+
 // preserves fails unless the plan of a restore lists exactly the revocations that these commands undo.
 func (n *recoveringNode) preserves(command string, want ...string) {
 	n.t.Helper()
@@ -314,7 +325,7 @@ func TestSecondRestorePreservesARevocationOnTheAbandonedTimeline(t *testing.T) {
 	n.run("auth grant crm anyone", "auth revoke crm anyone", "pitr flush")
 	stop()
 	n.offline(new(any), "offline move-aside")
-	n.preserves("pitr restore --to-label b", "mcpraft auth grant crm anyone")
+	n.preserves("pitr restore --to-label b", grantCommand("crm"))
 }
 
 // A node that joins has no data keys yet when its audit log is imported.

@@ -1,12 +1,9 @@
 package backup
 
 import (
-	"cmp"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm"
@@ -14,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/calls/session"
+	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
 
 // This file writes the shell commands of a recovery's plan.
@@ -29,69 +27,98 @@ func withOptionalCommand(restored *fsm.View, d *fsm.Difference) string {
 
 // remedyCommand returns the shell command for a remedy of d, or "" if there is none.
 func remedyCommand(restored *fsm.View, d *fsm.Difference, s fsm.Remedy) string {
+	id := d.Record
+	if len(s.Args) > 1 && s.Args[1] == "unhide" {
+		id = record.ObjectID{Kind: record.KindHiddenTools}
+	}
+	force := isOwned(restored, id) || d.Owned && id == d.Record
+	return shellCommand(s, force)
+}
+
+// undoCommand returns the shell commands for steps, or "" if there are none.
+func undoCommand(restored *fsm.View, steps []recovery.UndoStep) string {
+	var commands []string
+	for _, step := range steps {
+		commands = append(commands, shellCommand(step.Remedy, isOwned(restored, step.Object)))
+	}
+	return strings.Join(commands, " && ")
+}
+
+// isOwned reports whether files manage an object. After a failed read, the command's own error says so.
+func isOwned(restored *fsm.View, id record.ObjectID) bool {
+	owned, _ := restored.Ownership(0, id)
+	return owned.Owner != ""
+}
+
+// shellCommand returns the command for s, or "" for the zero Remedy.
+func shellCommand(s fsm.Remedy, force bool) string {
+	args, input := s.Args, s.Input
 	var document any
-	switch c := s.Write.(type) {
+	if s.Edit != nil {
+		args = []string{"apply", "--patch", "-f", "-"}
+		document = patchOf(s.Edit)
+	} else if s.Write != nil {
+		args, document = writeArguments(s.Write)
+	}
+	if len(args) == 0 {
+		return ""
+	}
+	if document != nil {
+		input, _ = json.Marshal(document) // wire types always encode
+	}
+	if force {
+		args = append(slices.Clip(args), "--force")
+	}
+	if input == nil {
+		return commandLine(args)
+	}
+	return "printf %s " + shell.Quote(string(input)) + " | " + commandLine(args)
+}
+
+// writeArguments returns the command that has the effect of write, and the document that it reads, or nil.
+func writeArguments(write fsm.Command) (args []string, document any) {
+	switch c := write.(type) {
 	case *fsm.PutObject:
 		kind := record.KindByID(c.Object.Kind)
 		spec, _ := c.Object.Decode() // a stored object is valid
-		s.Args, document = []string{kind.Plural, "put", "-f", "-"}, map[string]any{"kind": kind.Name, "name": c.Object.Name, "spec": spec}
-	case *fsm.PutLimit:
-		s.Args = limitArguments(&c.Limit)
+		return []string{kind.Plural, "put", "-f", "-"}, map[string]any{"kind": kind.Name, "name": c.Object.Name, "spec": spec}
 	case *fsm.PutVirtual:
-		s.Args, document = []string{"virtual", "put", "-"}, struct {
+		return []string{"virtual", "put", "-"}, struct {
 			Name string `json:"name"`
 			adminapi.VirtualSpec
 		}{c.Virtual.Name, adminapi.VirtualSpecOf(&c.Virtual)}
 	case *fsm.PutFirewall:
-		s.Args, document = []string{"firewall", "put", "-"}, adminapi.FirewallOf(&c.Firewall).FirewallSpec
-	case *fsm.PutAuditSettings:
-		settings := adminapi.AuditSettingsOf(&c.Settings)
-		s.Args, document = []string{"audit", "settings", "--rules", "-"}, append([]adminapi.AuditRule{}, settings.Rules...)
-		if d.Treatment == fsm.Unresolved {
-			s.Args = append(s.Args, "--max-age", settings.KeepFor.String(), "--max-size", fmt.Sprint(settings.KeepBytes, "B"))
-		}
+		return []string{"firewall", "put", "-"}, adminapi.FirewallOf(&c.Firewall).FirewallSpec
+	case *fsm.PutToken:
+		return tokenArguments(&c.Token), nil
 	case *fsm.MoveSession:
-		s.Args = []string{"sessions", "resume", session.Hash(c.ID)}
+		return []string{"sessions", "resume", session.Hash(c.ID)}, nil
 	}
-	if len(s.Args) == 0 {
-		return ""
-	}
-	if document != nil {
-		s.Input, _ = json.Marshal(document) // wire types always encode
-	}
-	id := d.Record
-	if s.Args[1] == "unhide" {
-		id = record.ObjectID{Kind: record.KindHiddenTools}
-	}
-	if owned, _ := restored.Ownership(0, id); owned.Owner != "" || d.Owned && id == d.Record { // otherwise the command's error says so
-		s.Args = append(slices.Clip(s.Args), "--force")
-	}
-	if s.Input == nil {
-		return commandLine(s.Args)
-	}
-	return "printf %s " + shell.Quote(string(s.Input)) + " | " + commandLine(s.Args)
+	return nil, nil
 }
 
-// limitArguments returns the command that replaces a stricter limit with l. The stricter limit has no
-// subjects or resources if l has none, so those flags never need an empty value.
-func limitArguments(l *record.Limit) []string {
-	duration := func(ms uint64) string { return (time.Duration(ms) * time.Millisecond).String() }
-	burst, failure := uint64(0), "allow"
-	if l.Algorithm == record.TokenBucket {
-		burst = cmp.Or(l.Burst, l.Limit)
+// tokenArguments returns the command that creates a token like t. No document can, because the token needs a
+// new secret.
+func tokenArguments(t *record.Token) []string {
+	args := []string{"token", "create", t.Name}
+	if t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) {
+		args = append(args, "--for", t.Principal.String())
 	}
-	if l.Refuse {
-		failure = "refuse"
+	if t.Admin {
+		args = append(args, "--admin")
 	}
-	args := []string{
-		"limits", "put", l.Name, "--limit", fmt.Sprint(l.Limit), "--window", duration(l.Window), "--burst", fmt.Sprint(burst),
-		"--wait", duration(uint64(l.Wait)), "--failure-mode", failure, "--per", strings.Join(l.Per, ","),
+	for _, held := range t.Roles {
+		role := held.Role
+		if len(held.On) > 0 {
+			role += "@" + strings.Join(held.On, ",")
+		}
+		args = append(args, "--role", role)
 	}
-	for _, subject := range l.Subjects {
-		args = append(args, "--for", subject)
+	for _, scope := range t.Scopes {
+		args = append(args, "--scope", scope)
 	}
-	for _, resource := range l.Resources {
-		args = append(args, "--on", resource)
+	if t.ClientID != "" {
+		args = append(args, "--client", t.ClientID)
 	}
 	return args
 }
