@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/admin/internal/events"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
@@ -122,6 +123,7 @@ type Node interface {
 	raftnode.Replica
 	AwaitsRestore() error
 	CheckClock() error
+	Now() time.Time
 	AwaitVersion(ctx context.Context) error
 }
 

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"net/url"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -29,6 +30,7 @@ var errNotFaked = fault.New(fault.Unsupported, "the fixture lacks this component
 type localNode struct{ raftnode.Replica }
 
 func (localNode) CheckClock() error    { return nil }
+func (localNode) Now() time.Time       { return time.Now() }
 func (localNode) AwaitsRestore() error { return nil }
 
 func (n localNode) AwaitVersion(ctx context.Context) error {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
@@ -74,5 +75,35 @@ func TestNodeWithAWrongClockDecidesNoRequest(t *testing.T) {
 		n.ClockAhead.Store(0)
 		w.awaitHealth()
 		expect(true)
+	})
+}
+
+func TestTokensAndRulesExpireByOneClock(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := clustertest.New(t, "e2e", 1)
+		c.StartAll()
+		token := strings.TrimSpace(c.Must("token", "create", "ops", "--admin", "--expires", "1h"))
+		c.Must("auth", "block", "user:mcpraft#mallory", "--for", "1h")
+		c.Nodes[0].ClockAhead.Store(int64(2 * time.Hour)) // the only voter trusts its clock
+
+		if out, said, _ := c.Run("auth", "can-i", "upstreams.list", "--as", "token/ops"); !strings.Contains(out+said, "expired at") {
+			t.Errorf("can-i prints %s%s", out, said)
+		}
+		rules, _, err := c.Client().Access(t.Context(), new(adminapi.AccessRequest))
+		if err != nil || len(rules.Blocks) != 1 || !rules.Blocks[0].Expired {
+			t.Errorf("the blocks are %+v, with the error %v", rules.Blocks, err)
+		}
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.Nodes[0].Admin+"/v1/upstreams", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header.Set("Authorization", "Bearer "+token)
+		res, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text := goclient.ReadBody(t, res); !strings.Contains(text, "expired at") {
+			t.Errorf("a request with the token gets %d %s", res.StatusCode, text)
+		}
 	})
 }

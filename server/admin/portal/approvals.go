@@ -116,7 +116,7 @@ func (v *visit) ownApprovals() (own []heldCall, err error) {
 				return err
 			}
 			if a.Requester.Principal == v.caller.Principal && !view.PredatesUser(0, v.caller.Principal, a.Created) {
-				a.State = a.StateAt(view.Meta().Timeline, approval.Now(view))
+				a.State = a.StateAt(view.Meta().Timeline, approval.TimeIn(view, v.replica.Now()))
 				c := summaryOf(new(adminapi.ApprovalOf(&a)))
 				c.Tool = safetext.Escape(v.toolName(view, a.Server, a.Tool))
 				if _, unconfirmed := a.Missing(); unconfirmed && a.State == record.ApprovalPending && a.Requester.Principal.Issuer == record.TokenIssuer {

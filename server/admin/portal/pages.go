@@ -63,7 +63,7 @@ type Gateway interface {
 // Pages serves the pages of one node.
 type Pages struct {
 	c        Config
-	replica  raftnode.Replica
+	replica  Replica
 	gateway  Gateway
 	auth     *auth.Auth
 	access   *access.Access
@@ -75,8 +75,14 @@ type Pages struct {
 	cookies  signin.Cookies
 }
 
+// A Replica is the state of a node, with the time by which its records expire.
+type Replica interface {
+	raftnode.Replica
+	Now() time.Time
+}
+
 // New returns the Pages of a node.
-func New(replica raftnode.Replica, gateway Gateway, a *auth.Auth, rules *access.Access, accounts *useraccount.Manager, lists *catalog.Catalog, index *listings.Index, c Config) *Pages {
+func New(replica Replica, gateway Gateway, a *auth.Auth, rules *access.Access, accounts *useraccount.Manager, lists *catalog.Catalog, index *listings.Index, c Config) *Pages {
 	p := &Pages{
 		c: c, replica: replica, gateway: gateway, auth: a, access: rules, accounts: accounts, catalog: lists, listings: index,
 		base: weburl.Prefix(c.PublicURL) + root, origins: http.NewCrossOriginProtection(),

@@ -13,7 +13,7 @@ type signedInClient struct{ ID, Name, Detail, Exact string }
 
 func (v *visit) signIns() (list []record.SignIn, err error) {
 	err = v.read(func(view *fsm.View) (err error) {
-		list, err = authserver.SignInsOf(view, v.caller.Principal)
+		list, err = authserver.SignInsOf(view, v.replica.Now(), v.caller.Principal)
 		return err
 	})
 	return list, err

@@ -114,6 +114,8 @@ type Node interface {
 	AwaitsRestore() error
 	// CheckClock returns an error while this node's clock must not decide whether a token has expired.
 	CheckClock() error
+	// Now returns the time by which tokens and rules expire.
+	Now() time.Time
 }
 
 // Rules provides the current access rules. *access.Access implements it.
@@ -557,7 +559,7 @@ func (a *Auth) verifyAPIToken(view *fsm.View, name, secret string) (grant, error
 	caller := HolderOf(&t).Identified()
 	if t.Expires != 0 {
 		caller.Expires = t.Expires.Time()
-		if !time.Now().Before(caller.Expires) {
+		if !a.node.Now().Before(caller.Expires) {
 			return grant{proof: proof{caller.Principal, callcause.TokenExpired}}, fault.New(fault.Unauthenticated, "the API token %s expired at %s", name, caller.Expires.Format(time.RFC3339))
 		}
 	}

@@ -80,6 +80,7 @@ type fakes struct {
 func (*fakes) Raise(_, _ string)                           {}
 func (*fakes) Clear(string)                                {}
 func (*fakes) Handle(uint16, peer.Handler)                 {}
+func (*fakes) Now() time.Time                              { return time.Now() }
 func (*fakes) CheckClock() error                           { return nil }
 func (*fakes) AwaitsRestore() error                        { return nil }
 func (f *fakes) IsBlocked(c *exchange.Caller) bool         { return f.blocked(c) }

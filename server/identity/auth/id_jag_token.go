@@ -67,7 +67,7 @@ func (a *Auth) checkIDJAGToken(ctx context.Context, text string) (grant, error) 
 	if err != nil || record.DecodeMessage(plain, &t) != nil {
 		return grant{}, errIDJAGTokenEnded
 	}
-	if time.Now().UnixMilli() >= t.Expires {
+	if a.node.Now().UnixMilli() >= t.Expires {
 		return grant{proof: proof{t.User, callcause.TokenExpired}}, errIDJAGTokenEnded
 	}
 	return a.idJAGGrant(ctx, &t)

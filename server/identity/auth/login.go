@@ -209,7 +209,7 @@ type loginRecord struct {
 // create.
 func (a *Auth) loginOf(c *exchange.Caller, issued issuance) (string, error) {
 	plain, err := record.Encode(loginRecord{
-		Issuer: c.Principal.Issuer, Subject: c.Principal.Subject, Groups: c.Claims(), Expires: time.Now().Add(loginAge).UnixMilli(),
+		Issuer: c.Principal.Issuer, Subject: c.Principal.Subject, Groups: c.Claims(), Expires: a.node.Now().Add(loginAge).UnixMilli(),
 		Issued: issued.at, Timeline: issued.timeline, Identity: c.Identity, FormerIDs: c.FormerIDs,
 	})
 	if err != nil {
@@ -245,7 +245,7 @@ func (a *Auth) checkLogin(credentials string) (grant, error) {
 	if err != nil || record.DecodeMessage(plain, &l) != nil {
 		return grant{}, bad
 	}
-	if time.Now().UnixMilli() >= l.Expires {
+	if a.node.Now().UnixMilli() >= l.Expires {
 		return grant{proof: proof{record.Principal{Issuer: l.Issuer, Subject: l.Subject}, callcause.TokenExpired}}, bad
 	}
 	if _, trusted := a.issuerNamed(l.Issuer); !trusted {

@@ -123,7 +123,7 @@ func (a *Auth) checkAccessToken(ctx context.Context, text string) (grant, error)
 	if err != nil {
 		return grant{}, err
 	}
-	if time.Now().UnixMilli() >= t.Expires {
+	if a.node.Now().UnixMilli() >= t.Expires {
 		expired := grant{proof: proof{a.userOfSignIn(ctx, t.SignIn), callcause.Challenge}}
 		return expired, fault.New(fault.Unauthenticated, "invalid token: it has expired").WithHint("refresh the token")
 	}

@@ -158,7 +158,7 @@ func (s *Server) Approve(ctx context.Context, r *Request, user record.Principal)
 	if err != nil {
 		return "", err
 	}
-	plain, err := record.Encode(code{Issued: issued, Request: *r, User: user, Family: r.Family, Timeline: timeline, Expires: time.Now().Add(codeAge).UnixMilli()})
+	plain, err := record.Encode(code{Issued: issued, Request: *r, User: user, Family: r.Family, Timeline: timeline, Expires: s.node.Now().Add(codeAge).UnixMilli()})
 	if err != nil {
 		return "", err
 	}
@@ -174,7 +174,7 @@ func (s *Server) openCode(text string) (c code, err error) {
 		return c, err
 	case err != nil || record.DecodeMessage(plain, &c) != nil:
 		return c, oauthError(invalidGrant, "this gateway did not issue the code")
-	case time.Now().UnixMilli() >= c.Expires:
+	case s.node.Now().UnixMilli() >= c.Expires:
 		return c, oauthError(invalidGrant, "the code has expired; sign in again")
 	}
 	return c, nil

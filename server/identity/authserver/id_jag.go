@@ -65,7 +65,7 @@ func (c *call) redeemIDJAG(form url.Values, client string) (token string, caller
 		return "", caller, oauthError(invalidRequest, "assertion is missing")
 	}
 	token, caller, err = c.auth.RedeemIDJAG(c.ctx, &auth.IDJAGRequest{
-		Assertion: form.Get("assertion"), Client: client, Resources: form["resource"], Scopes: strings.Fields(form.Get("scope")), Expires: time.Now().Add(c.c.TokenLifetime),
+		Assertion: form.Get("assertion"), Client: client, Resources: form["resource"], Scopes: strings.Fields(form.Get("scope")), Expires: c.node.Now().Add(c.c.TokenLifetime),
 	})
 	if err != nil {
 		return "", caller, err

@@ -32,6 +32,8 @@ type Node interface {
 	raftnode.Replica
 	// LeaderChanged returns when this node last lost or found a leader.
 	LeaderChanged() time.Time
+	// Now returns the time by which tokens and rules expire.
+	Now() time.Time
 }
 
 // Config holds the options of a Server.
@@ -194,19 +196,19 @@ func (s *Server) signIn(ctx context.Context, id record.ID) (none record.SignIn, 
 	}
 	defer view.Close()
 	in, err := view.SignIn(0, id)
-	if fault.Of(err) == fault.NotFound || err == nil && !IsLive(view, &in) {
+	if fault.Of(err) == fault.NotFound || err == nil && !IsLive(view, s.node.Now(), &in) {
 		return none, nil
 	}
 	return in, err
 }
 
 // IsLive reports whether a sign-in of view is valid now.
-func IsLive(view *fsm.View, in *record.SignIn) bool {
-	return in.Live(view.Meta().Timeline, max(view.Meta().LogTime, record.LogTimeAt(time.Now())))
+func IsLive(view *fsm.View, now time.Time, in *record.SignIn) bool {
+	return in.Live(view.Meta().Timeline, max(view.Meta().LogTime, record.LogTimeAt(now)))
 }
 
 // SignInsOf returns the live sign-ins of a user, oldest first.
-func SignInsOf(view *fsm.View, user record.Principal) (live []record.SignIn, err error) {
+func SignInsOf(view *fsm.View, now time.Time, user record.Principal) (live []record.SignIn, err error) {
 	u, err := view.User(0, user)
 	if fault.Of(err) == fault.NotFound {
 		return nil, nil
@@ -216,7 +218,7 @@ func SignInsOf(view *fsm.View, user record.Principal) (live []record.SignIn, err
 		if err != nil {
 			return nil, err
 		}
-		if IsLive(view, &in) {
+		if IsLive(view, now, &in) {
 			live = append(live, in)
 		}
 	}

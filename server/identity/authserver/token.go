@@ -190,7 +190,7 @@ func (c *call) accessFor(in *record.SignIn, resources []string) (none auth.Acces
 	if errors.Is(err, useraccount.ErrSignedOut) {
 		return none, errEnded
 	}
-	expires, unchecked := time.Now().Add(c.c.TokenLifetime), standing.Checked.Add(uncheckedLimit)
+	expires, unchecked := c.node.Now().Add(c.c.TokenLifetime), standing.Checked.Add(uncheckedLimit)
 	if in.Created != 0 && in.Created.Time().Before(standing.Checked) { // another client's sign-in does not extend this one
 		unchecked = in.Created.Time().Add(uncheckedLimit)
 	}
@@ -216,7 +216,7 @@ func (c *call) tokens(in *record.SignIn, access auth.AccessToken, refresh refres
 		Seconds int64  `json:"expires_in"`
 		Refresh string `json:"refresh_token"`
 		Scope   string `json:"scope,omitempty"`
-	}{text, "Bearer", max(1, int64(time.Until(time.UnixMilli(access.Expires)).Round(time.Second).Seconds())), refresh.encode(), strings.Join(in.Scopes, " ")}, err
+	}{text, "Bearer", max(1, int64(time.UnixMilli(access.Expires).Sub(c.node.Now()).Round(time.Second).Seconds())), refresh.encode(), strings.Join(in.Scopes, " ")}, err
 }
 
 // end ends a sign-in, and returns reason once the cluster has committed that.
@@ -246,7 +246,7 @@ func (c *call) revoke() error {
 		id = refresh.family.signInID()
 	} else if fault.Of(err) == fault.Unavailable {
 		return err
-	} else if err != nil || time.Now().UnixMilli() >= access.Expires {
+	} else if err != nil || c.node.Now().UnixMilli() >= access.Expires {
 		return nil //nolint:nilerr // RFC 7009, section 2.2
 	}
 	in, err := c.signIn(c.ctx, id)

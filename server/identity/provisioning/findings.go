@@ -49,12 +49,13 @@ func (f *findings) alarm(name string) string { return strings.Join(f.problems[na
 type search struct {
 	*findings
 	view   *fsm.View
+	now    time.Time
 	binder auth.Binder
 	policy *access.Policy
 }
 
-func find(ctx context.Context, view *fsm.View, binder auth.Binder, policy *access.Policy) (*findings, error) {
-	s := search{&findings{adminapi.TimeOf(time.Now()), make(map[string]unmatchedUsers), make(map[string][]string)}, view, binder, policy}
+func find(ctx context.Context, view *fsm.View, now time.Time, binder auth.Binder, policy *access.Policy) (*findings, error) {
+	s := search{&findings{adminapi.TimeOf(now), make(map[string]unmatchedUsers), make(map[string][]string)}, view, now, binder, policy}
 	holders, err := s.reviewTokens()
 	if err = cmp.Or(err, s.countUnmatched(ctx, holders), s.reviewAccounts()); err != nil {
 		return nil, err
@@ -91,7 +92,7 @@ func (s *search) reviewTokens() (holders map[record.Principal]bool, err error) {
 		if err := s.binder.BindStored(s.view, &c); err != nil {
 			return nil, err
 		}
-		if t.Expires != 0 && t.Expires.Time().Before(time.Now()) || s.policy.StoredBlock(&c) != nil {
+		if t.Expires != 0 && t.Expires.Time().Before(s.now) || s.policy.StoredBlock(&c) != nil {
 			continue
 		}
 		for _, user := range append(t.Creators, t.Principal) {

@@ -30,7 +30,7 @@ type Alarms interface {
 
 // A Reviewer maintains the alarms about directories. It is safe for concurrent use.
 type Reviewer struct {
-	replica raftnode.Replica
+	replica Replica
 	alarms  Alarms
 	binder  auth.Binder
 	access  *access.Access
@@ -39,8 +39,14 @@ type Reviewer struct {
 	latest  atomic.Pointer[findings]
 }
 
+// A Replica is the state of a node, with the time by which its records expire.
+type Replica interface {
+	raftnode.Replica
+	Now() time.Time
+}
+
 // New returns a Reviewer. It starts no goroutines.
-func New(replica raftnode.Replica, alarms Alarms, binder auth.Binder, rules *access.Access) *Reviewer {
+func New(replica Replica, alarms Alarms, binder auth.Binder, rules *access.Access) *Reviewer {
 	r := &Reviewer{replica: replica, alarms: alarms, binder: binder, access: rules, changed: make(chan struct{}, 1)}
 	r.latest.Store(new(findings))
 	return r
@@ -88,7 +94,7 @@ func (r *Reviewer) review(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	found, err := find(ctx, view, r.binder, policy)
+	found, err := find(ctx, view, r.replica.Now(), r.binder, policy)
 	if err != nil {
 		return err
 	}

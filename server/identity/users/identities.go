@@ -139,7 +139,7 @@ func (d *Directory) reportDoubts(view *fsm.View) error {
 
 func (d *Directory) reportRejected(view *fsm.View) error {
 	var names []string
-	now := record.LogTimeAt(time.Now())
+	now := record.LogTimeAt(d.replica.Now())
 	for t, err := range view.Tokens(0, "") {
 		if err != nil {
 			return err

@@ -47,7 +47,7 @@ type Config struct {
 
 // A Directory records the users that a node sees. It is safe for concurrent use.
 type Directory struct {
-	replica    raftnode.Replica
+	replica    Replica
 	alarms     Alarms
 	tokenWorks func(*fsm.View, *record.Token) (bool, error)
 
@@ -76,10 +76,16 @@ type queueKey struct {
 	email string
 }
 
+// A Replica is the state of a node, with the time by which its records expire.
+type Replica interface {
+	raftnode.Replica
+	Now() time.Time
+}
+
 // New returns a Directory. It starts no goroutines.
 //
 // tokenWorks reports whether authentication would accept an unexpired API token.
-func New(replica raftnode.Replica, alarms Alarms, tokenWorks func(*fsm.View, *record.Token) (bool, error), c Config) *Directory {
+func New(replica Replica, alarms Alarms, tokenWorks func(*fsm.View, *record.Token) (bool, error), c Config) *Directory {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return &Directory{
 		replica: replica, alarms: alarms, tokenWorks: tokenWorks,

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -50,7 +51,7 @@ func currentStatus(view *fsm.View, c *callcause.Call) string {
 	}
 	id, _ := record.ParseApprovalID(c.Approval)
 	a, err := view.Approval(0, id)
-	switch state := a.StateAt(view.Meta().Timeline, approval.Now(view)); {
+	switch state := a.StateAt(view.Meta().Timeline, approval.TimeIn(view, time.Now())); {
 	case err == nil && approvalEnds[state] != "":
 		c.Cause = approvalEnds[state]
 	case err == nil && state != record.ApprovalPending, fault.Of(err) == fault.NotFound: // the client's retry is another call

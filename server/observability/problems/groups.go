@@ -29,11 +29,12 @@ type Groups struct {
 }
 
 // Problems returns an entry for each group that has lost its members since one of grants was made.
-func (g *Groups) Problems(view *fsm.View, binder auth.Binder, grants []record.Grant) (list []adminapi.Problem, err error) {
+func (g *Groups) Problems(view *fsm.View, now time.Time, binder auth.Binder, grants []record.Grant) (list []adminapi.Problem, err error) {
 	for _, grant := range grants {
 		group, _ := record.ParseSubject(grant.Subject) // stored subjects are valid
 		issuer := binder.Issuer(group.Issuer)
-		if group.Kind != record.SubjectGroup || issuer == nil || grant.Expires != 0 && grant.Expires <= view.Meta().LogTime {
+		expired := grant.Expires != 0 && grant.Expires <= record.LogTimeAt(now)
+		if group.Kind != record.SubjectGroup || issuer == nil || expired {
 			continue
 		}
 		var at record.LogTime

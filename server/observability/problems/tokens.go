@@ -21,7 +21,7 @@ const (
 )
 
 // OfTokens returns the problems of the visible API tokens that are in use.
-func OfTokens(view *fsm.View, isVisible func(name string) bool, isBlocked func(*exchange.Caller) bool) (list []adminapi.Problem, _ error) {
+func OfTokens(view *fsm.View, now time.Time, isVisible func(name string) bool, isBlocked func(*exchange.Caller) bool) (list []adminapi.Problem, _ error) {
 	settings, err := view.AuditSettings(0)
 	if err != nil {
 		return nil, err
@@ -34,7 +34,6 @@ func OfTokens(view *fsm.View, isVisible func(name string) bool, isBlocked func(*
 		tokens = append(tokens, t)
 	}
 	slices.SortStableFunc(tokens, func(a, b record.Token) int { return cmp.Compare(a.Expires, b.Expires) })
-	now := time.Now()
 	for i := range tokens {
 		p := ofToken(&tokens[i], now, isBlocked)
 		if p.Text == "" || !isVisible(tokens[i].Name) {

@@ -35,7 +35,7 @@ type Config struct {
 
 // A Recorder counts the calls of one node. It is safe for concurrent use.
 type Recorder struct {
-	replica  raftnode.Replica
+	replica  Replica
 	mode     func() record.UsageMode
 	snapshot func() *catalog.Snapshot
 	c        Config
@@ -53,8 +53,14 @@ type Recorder struct {
 	gaps    []record.UsageGap
 }
 
+// A Replica is the state of a node, with the time by which its records expire.
+type Replica interface {
+	raftnode.Replica
+	Now() time.Time
+}
+
 // New returns a Recorder. It starts no goroutines.
-func New(replica raftnode.Replica, mode func() record.UsageMode, snapshot func() *catalog.Snapshot, c Config) *Recorder {
+func New(replica Replica, mode func() record.UsageMode, snapshot func() *catalog.Snapshot, c Config) *Recorder {
 	r := &Recorder{
 		replica: replica, mode: mode, snapshot: snapshot,
 		c: c, grown: make(chan struct{}, 1), flushes: make(chan chan error),
@@ -157,7 +163,7 @@ func (r *Recorder) hasExpiringToken(ctx context.Context) bool {
 	defer view.Close()
 	return slices.ContainsFunc(names, func(name string) bool {
 		t, _ := view.Token(0, name) // a revoked token has no expiry
-		return t.Expires != 0 && time.Until(t.Expires.Time()) < 2*fsm.UsageInterval
+		return t.Expires != 0 && t.Expires.Time().Sub(r.replica.Now()) < 2*fsm.UsageInterval
 	})
 }
 

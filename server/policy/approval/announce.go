@@ -37,7 +37,7 @@ func (a *Approvals) Announce(ctx context.Context, term raftnode.Term) error {
 		var receivers map[string]*receiver
 		began := time.Now()
 		err = a.read(ctx, raftnode.Any, func(view *fsm.View) (err error) {
-			approvals, receivers, err = unannounced(view)
+			approvals, receivers, err = unannounced(view, a.node.Now())
 			return err
 		})
 		if scan = time.Since(began); err != nil {
@@ -71,13 +71,13 @@ func (a *Approvals) Announce(ctx context.Context, term raftnode.Term) error {
 }
 
 // unannounced returns the pending approvals that need notifications, and their receivers by guardrail.
-func unannounced(view *fsm.View) (approvals []record.Approval, receivers map[string]*receiver, err error) {
+func unannounced(view *fsm.View, now time.Time) (approvals []record.Approval, receivers map[string]*receiver, err error) {
 	receivers = make(map[string]*receiver)
 	for stored, err := range view.ApprovalsIn(0, record.ApprovalPending, 0) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if !stored.Announce || stored.StateAt(view.Meta().Timeline, Now(view)) != record.ApprovalPending {
+		if !stored.Announce || stored.StateAt(view.Meta().Timeline, TimeIn(view, now)) != record.ApprovalPending {
 			continue
 		}
 		approvals = append(approvals, stored)

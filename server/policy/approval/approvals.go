@@ -44,6 +44,7 @@ type Node interface {
 	raftnode.Replica
 	Raise(name, message string)
 	Clear(name string)
+	Now() time.Time
 }
 
 // Users describes the users who request and decide on approvals.
@@ -211,7 +212,7 @@ func (a *Approvals) Find(ctx context.Context, id record.ApprovalID) (*Held, erro
 			h.Approval = record.Approval{ID: id, State: record.ApprovalExpired}
 			return nil
 		}
-		h.State, h.url = h.StateAt(view.Meta().Timeline, Now(view)), a.confirmationLink(&h.Approval)
+		h.State, h.url = h.StateAt(view.Meta().Timeline, TimeIn(view, a.node.Now())), a.confirmationLink(&h.Approval)
 		return err
 	})
 	return h, err
@@ -285,7 +286,7 @@ func (a *Approvals) read(ctx context.Context, mode raftnode.ReadMode, f func(*fs
 	return f(view)
 }
 
-// Now returns the current time for approvals in view. Log time stands still in an idle cluster.
-func Now(view *fsm.View) record.LogTime {
-	return max(view.Meta().LogTime, record.LogTimeAt(time.Now()))
+// TimeIn returns the time for the approvals in view, given the node's time. Log time stands still in an idle cluster.
+func TimeIn(view *fsm.View, now time.Time) record.LogTime {
+	return max(view.Meta().LogTime, record.LogTimeAt(now))
 }

@@ -196,7 +196,7 @@ func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, after
 				h.Approval, h.url = stored, a.confirmationLink(&stored)
 			}
 		}
-		now := Now(view)
+		now := TimeIn(view, a.node.Now())
 		if afterCommand {
 			now = view.Meta().LogTime
 		}

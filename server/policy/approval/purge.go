@@ -75,7 +75,7 @@ func (a *Approvals) Purge(ctx context.Context, term raftnode.Term) error {
 
 // planPurge fills command, and returns when the next purge is due.
 func (a *Approvals) planPurge(view *fsm.View, command *fsm.PurgeApprovals) (next time.Time, err error) {
-	now, active := Now(view), map[record.ApprovalState]uint64{}
+	now, active := TimeIn(view, a.node.Now()), map[record.ApprovalState]uint64{}
 	for _, state := range []record.ApprovalState{record.ApprovalPending, record.ApprovalApproved} {
 		for stored, err := range view.ApprovalsIn(0, state, 0) {
 			if err != nil {

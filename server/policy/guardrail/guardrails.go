@@ -57,7 +57,7 @@ type Config struct {
 // Guardrails maintains a node's compiled guardrails. It is safe for concurrent use. A nil Guardrails
 // has no guardrails.
 type Guardrails struct {
-	replica        raftnode.Replica
+	replica        Replica
 	alarms         Alarms
 	upstreams      Upstreams
 	listedName     record.NameLookup // of upstreams
@@ -92,12 +92,18 @@ type Set struct {
 
 var noGuardrails Set
 
+// A Replica is the state of a node, with the time by which its records expire.
+type Replica interface {
+	raftnode.Replica
+	Now() time.Time
+}
+
 // New returns the Guardrails of a node. Pass every change of the replica to Changed.
 //
 // isAdmin reports whether the creator of an API token is a full administrator. transport sends external
 // checks, and must reject addresses that this node is not allowed to connect to.
 func New(
-	replica raftnode.Replica, alarms Alarms, upstreams Upstreams, isAdmin func(*exchange.Caller) bool,
+	replica Replica, alarms Alarms, upstreams Upstreams, isAdmin func(*exchange.Caller) bool,
 	transport http.RoundTripper, credential webhook.Credential, c Config,
 ) *Guardrails {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))

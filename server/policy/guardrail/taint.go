@@ -82,7 +82,7 @@ func (g *Guardrails) putTaint(ctx context.Context, key record.TaintKey, name str
 	if err != nil {
 		return err
 	}
-	until := max(logTime, record.LogTimeAt(time.Now())).Add(period) // log time stands still in an idle cluster
+	until := max(logTime, record.LogTimeAt(g.replica.Now())).Add(period) // log time stands still in an idle cluster
 	if slices.ContainsFunc(live, func(t record.Taint) bool { return t.Name == name && t.Expires >= until }) {
 		return nil
 	}
@@ -143,7 +143,7 @@ func (g *Guardrails) expiredTaints(ctx context.Context) (expired []record.TaintK
 		return nil, 0, err
 	}
 	defer view.Close()
-	now := max(view.Meta().LogTime, record.LogTimeAt(time.Now()))
+	now := max(view.Meta().LogTime, record.LogTimeAt(g.replica.Now()))
 	for caller, err := range view.TaintedCallers(0, nil, "") {
 		if err != nil {
 			return nil, 0, err

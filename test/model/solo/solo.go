@@ -204,6 +204,9 @@ func (r *Replica) Cut(index uint64) {
 	r.kept = slices.DeleteFunc(slices.Clone(r.kept), func(e wal.Entry) bool { return e.Index <= index })
 }
 
+// Now returns the wall clock, with which no other node can disagree.
+func (r *Replica) Now() time.Time { return time.Now() }
+
 // RetentionTime returns the wall clock.
 func (r *Replica) RetentionTime() time.Time { return time.Now() }
 

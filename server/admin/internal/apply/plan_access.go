@@ -85,7 +85,7 @@ func (c *accessChange) put(p *objects.Planner, d *objects.Document, old *objects
 		c.Roles = append(c.Roles, roles.RoleSpecOf(d))
 	case *adminapi.GrantSpec:
 		end := roles.EndOf(spec)
-		if objects.HasPassed(end) && old != nil && p.Owners[d.ID()].Owner == p.Spec.Owner && !objects.HasPassed(roles.EndOf(new(adminapi.GrantSpecOf(objects.RecordOf[record.Grant](old))))) {
+		if p.Call.HasPassed(end) && old != nil && p.Owners[d.ID()].Owner == p.Spec.Owner && !p.Call.HasPassed(roles.EndOf(new(adminapi.GrantSpecOf(objects.RecordOf[record.Grant](old))))) {
 			c.remove(d.Of, old) // an operation cannot set a time in the past, and this has the same effect
 			d.Changed = true
 			p.Result.Changes = append(p.Result.Changes, adminapi.PlannedChange{

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -99,7 +98,7 @@ func (p *applier) checkLockout() error {
 	if !affected {
 		return nil
 	}
-	policy, err := access.PolicyOf(p.View, record.LogTimeAt(time.Now()))
+	policy, err := access.PolicyOf(p.View, record.LogTimeAt(p.Call.Now()))
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package apply
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -51,7 +50,7 @@ func (p *applier) prune(k *objects.Kind, remove func(old *objects.Stored) error)
 				WithHint("use your own --owner")
 		}
 		change := adminapi.PlannedChange{Action: adminapi.PlanRelease, Kind: id.Kind, Name: id.Name}
-		if old != nil && k.Naming != adminapi.Singleton && !keepsBlock(p.Planner, id, old, record.LogTimeAt(time.Now())) {
+		if old != nil && k.Naming != adminapi.Singleton && !keepsBlock(p.Planner, id, old, record.LogTimeAt(p.Call.Now())) {
 			change.Action, change.Before, err = adminapi.PlanRemove, old.Spec, remove(old)
 		} else {
 			err = p.checkWritable(k, id.Name)

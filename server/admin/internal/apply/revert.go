@@ -158,7 +158,7 @@ func sameSpec(x, y *objects.Stored) bool {
 
 // declare adds the document or the removal that replaces now with v.before.
 func (p *applier) declare(v *inverse, now *objects.Stored) {
-	if v.before != nil && objects.HasPassed(expiryOf(v)) {
+	if v.before != nil && p.Call.HasPassed(expiryOf(v)) {
 		p.Warn("%s is not restored, because it expired at %v", v.ObjectID, expiryOf(v))
 		v.before = nil
 	}

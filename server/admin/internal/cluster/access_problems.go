@@ -31,8 +31,8 @@ func (h *Handlers) addAccessProblems(ctx context.Context, c *operation.Call, sta
 		}
 	}
 	policy := c.Access.Now()
-	tokens, err := problems.OfTokens(view, c.CanSeeToken, func(holder *exchange.Caller) bool { return policy.StoredBlock(holder) != nil })
-	groups, unread := h.groups.Problems(view, h.Upstreams.Tools.Names.Binder, grants)
+	tokens, err := problems.OfTokens(view, c.Now(), c.CanSeeToken, func(holder *exchange.Caller) bool { return policy.StoredBlock(holder) != nil })
+	groups, unread := h.groups.Problems(view, c.Now(), h.Upstreams.Tools.Names.Binder, grants)
 	claims, unscanned := h.groups.AbsentClaims(view, h.Upstreams.Tools.Names.Binder)
 	status.Attention = append(status.Attention, slices.Concat(groups, claims, tokens)...)
 	return cmp.Or(err, unread, unscanned)

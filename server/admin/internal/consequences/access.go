@@ -62,10 +62,10 @@ func (c *comparison) compareGrant(object *change) {
 	before := objects.RecordOf[record.Grant](object.before)
 	var retained [][]string
 	if object.after != nil {
-		retained = activeResources(objects.RecordOf[record.Grant](object.after))
+		retained = c.activeResources(objects.RecordOf[record.Grant](object.after))
 	}
 	var lost []string
-	for _, resources := range activeResources(before) {
+	for _, resources := range c.activeResources(before) {
 		on, loses := lostResources(resources, retained)
 		if loses && len(on) == 0 {
 			c.add(adminapi.EffectAccessLost, object.ObjectID, "%s loses the role %s%s", c.subjectName(before.Subject), before.Role, describeRetained(retained))
@@ -80,9 +80,9 @@ func (c *comparison) compareGrant(object *change) {
 }
 
 // activeResources returns the resources of each part of g that has not expired.
-func activeResources(g *record.Grant) (parts [][]string) {
+func (c *comparison) activeResources(g *record.Grant) (parts [][]string) {
 	for _, part := range g.Parts() {
-		if !objects.HasPassed(adminapi.TimeAt(part.Expires)) {
+		if !c.Call.HasPassed(adminapi.TimeAt(part.Expires)) {
 			parts = append(parts, part.On)
 		}
 	}
@@ -136,7 +136,7 @@ func (c *comparison) compareBlock(object *change) {
 	before := objects.RecordOf[record.Block](object.before)
 	after := objects.RecordOf[record.Block](object.after)
 	switch {
-	case objects.HasPassed(adminapi.TimeAt(before.Until)):
+	case c.Call.HasPassed(adminapi.TimeAt(before.Until)):
 	case object.after == nil:
 		c.add(adminapi.EffectWeakened, object.ObjectID, "the block of %s is lifted", c.subjectName(object.Name))
 	case !operation.LastsUntil(after, before.Until):

@@ -3,7 +3,6 @@ package objects
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -15,7 +14,7 @@ import (
 
 // Begin starts an empty draft on p.Base. The caller must close p.View.
 func (p *Planner) Begin() {
-	p.Draft = fsm.NewDraft(p.Base, p.Call.Caller.Principal, record.LogTimeAt(time.Now()))
+	p.Draft = fsm.NewDraft(p.Base, p.Call.Caller.Principal, record.LogTimeAt(p.Call.Now()))
 	p.View = p.Draft.View()
 	p.State = p.Call.WithReplica(draftReplica{p})
 	p.Declared = make(DocumentSet)

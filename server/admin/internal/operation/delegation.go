@@ -24,7 +24,7 @@ func (c *Call) TokenExpiry() time.Time {
 
 func (c *Call) HasShortLivedToken() bool {
 	expiry := c.TokenExpiry()
-	return !expiry.IsZero() && time.Until(expiry) < shortLivedThreshold
+	return !expiry.IsZero() && expiry.Sub(c.Now()) < shortLivedThreshold
 }
 
 // DelegablePermissions returns the permissions that the caller is allowed to pass on.

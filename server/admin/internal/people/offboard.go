@@ -23,6 +23,8 @@ const responseReserve = 500 * time.Millisecond
 
 // holdings lists what a user holds.
 type holdings struct {
+	now time.Time // omits what has expired
+
 	adminapi.Offboarded
 	caller      *operation.Call
 	user        record.User
@@ -83,6 +85,7 @@ func (h *Handlers) holdingsOf(ctx context.Context, c *operation.Call, p record.P
 	}
 	defer view.Close()
 	held := &holdings{
+		now:    c.Now(),
 		caller: c,
 		User:   adminapi.Principal(p), Grants: []string{}, Tokens: []string{}, Connections: []string{}, Stopped: []string{}, Managed: []string{}, Unfinished: []string{},
 	}
@@ -142,7 +145,7 @@ func (h *Handlers) findSessions(ctx context.Context, view *fsm.View, held *holdi
 			held.Unfinished = append(held.Unfinished, text)
 		}
 	}
-	live, err := authserver.SignInsOf(view, p)
+	live, err := authserver.SignInsOf(view, held.now, p)
 	held.SignIns += uint64(len(live))
 	return err
 }
@@ -240,7 +243,7 @@ func (h *holdings) findAccounts(view *fsm.View, ids []record.Principal) error {
 
 func (h *holdings) findCalls(view *fsm.View) error {
 	for _, state := range []record.ApprovalState{record.ApprovalPending, record.ApprovalApproved} {
-		for a, err := range sessions.ApprovalsIn(view, state, 0) {
+		for a, err := range sessions.ApprovalsIn(view, h.now, state, 0) {
 			if err != nil {
 				return err
 			}

@@ -8,7 +8,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
-	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -42,7 +41,7 @@ func (h *Handlers) releaseAddress(ctx context.Context, c *operation.Call, r *adm
 			return err
 		}
 		for _, subject := range append(subjects, address.String()) {
-			if b, err := view.Block(0, subject); err == nil && !objects.HasPassed(adminapi.TimeAt(b.Until)) {
+			if b, err := view.Block(0, subject); err == nil && !c.HasPassed(adminapi.TimeAt(b.Until)) {
 				return fault.New(fault.Conflict, "cannot release %s: it is blocked, and the block would pass from its owner to the next user", command.Email).
 					WithHint("block the owner's ID instead: mcpraft auth block %s && mcpraft auth unblock %s", shell.Quote(n.ShortID(from)), shell.Quote(n.Short(b.Subject)))
 			}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -29,7 +30,7 @@ func (h *Handlers) signIns(ctx context.Context, c *operation.Call, r *adminapi.S
 			return none, info, operation.WithField("after", err)
 		}
 	}
-	return operation.List(ctx, c, r.ReadOptions, r.Limit, func(view *fsm.View) iter.Seq2[record.SignIn, error] { return liveSignIns(view, user, behind) },
+	return operation.List(ctx, c, r.ReadOptions, r.Limit, func(view *fsm.View) iter.Seq2[record.SignIn, error] { return liveSignIns(view, c.Now(), user, behind) },
 		operation.Listing[record.SignIn, adminapi.SignIn]{
 			Size: func(s *record.SignIn) int { return 2048 + len(strings.Join(s.Scopes, `","`)) },
 			Show: adminapi.SignInOf,
@@ -52,17 +53,17 @@ func (h *Handlers) signInUser(ctx context.Context, c *operation.Call, text strin
 }
 
 // liveSignIns lists the sign-ins with an ID greater than behind. A nil user means all users.
-func liveSignIns(view *fsm.View, user *record.Principal, behind record.ID) iter.Seq2[record.SignIn, error] {
+func liveSignIns(view *fsm.View, now time.Time, user *record.Principal, behind record.ID) iter.Seq2[record.SignIn, error] {
 	return func(yield func(record.SignIn, error) bool) {
 		if user == nil {
 			for s, err := range view.SignIns(0, behind) {
-				if (err != nil || authserver.IsLive(view, &s)) && !yield(s, err) {
+				if (err != nil || authserver.IsLive(view, now, &s)) && !yield(s, err) {
 					return
 				}
 			}
 			return
 		}
-		own, err := authserver.SignInsOf(view, *user)
+		own, err := authserver.SignInsOf(view, now, *user)
 		if err != nil {
 			yield(record.SignIn{}, err)
 		}
@@ -96,11 +97,11 @@ func (h *Handlers) signOut(ctx context.Context, c *operation.Call, r *adminapi.S
 	if err != nil {
 		return result, info, err
 	}
-	live, err := authserver.SignInsOf(view, *user)
+	live, err := authserver.SignInsOf(view, c.Now(), *user)
 	former, formerErr := h.Names.OtherIDs(view, *user)
 	for i := 0; i < len(former) && r.ID == "" && err == nil; i++ {
 		var more []record.SignIn
-		more, err = authserver.SignInsOf(view, former[i])
+		more, err = authserver.SignInsOf(view, c.Now(), former[i])
 		live = append(live, more...)
 	}
 	if view.Close(); err != nil || formerErr != nil {

@@ -19,7 +19,7 @@ const (
 )
 
 func (h *Handlers) usageReport(ctx context.Context, c *operation.Call, r *adminapi.UsageRequest) (report adminapi.UsageReport, info adminapi.Info, err error) {
-	q, err := usage.ParseQuery(r, time.Now())
+	q, err := usage.ParseQuery(r, c.Now())
 	if err == nil && q.NamesUsers() {
 		err = c.CheckReadsUsers()
 	}
@@ -134,7 +134,7 @@ func (h *Handlers) FlushUsage(ctx context.Context, c *operation.Call) (missing [
 func (h *Handlers) UsageHistory(ctx context.Context, c *operation.Call, view *fsm.View, missing []string) *usage.History {
 	listings, _ := h.Names.Catalog.Current(ctx) // a stale catalog is sufficient
 	return &usage.History{
-		View: view, Now: time.Now(), Missing: missing, Catalog: listings, Issuers: h.Names.Issuers, OpenIssuers: h.Names.OpenIssuers, Binder: h.Names.Binder,
+		View: view, Now: c.Now(), Missing: missing, Catalog: listings, Issuers: h.Names.Issuers, OpenIssuers: h.Names.OpenIssuers, Binder: h.Names.Binder,
 		Sees: func(kind record.PatternKind, name string) bool { return seesUsage(c, kind, name) }, SeesUsers: c.CheckReadsUsers() == nil,
 	}
 }

@@ -137,7 +137,7 @@ func hiddenLists(c *operation.Call) map[string][]string {
 
 // addCredentials adds the sign-ins, API tokens and connections that the caller is allowed to list.
 func addCredentials(c *operation.Call, view *fsm.View, p record.Principal, shown *adminapi.UserProfile) error {
-	live, err := authserver.SignInsOf(view, p)
+	live, err := authserver.SignInsOf(view, c.Now(), p)
 	if err != nil {
 		return err
 	}

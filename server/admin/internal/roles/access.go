@@ -10,7 +10,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -64,7 +63,7 @@ func (h *Handlers) access(ctx context.Context, c *operation.Call, r *adminapi.Ac
 	}
 	for _, b := range blocks {
 		shown := adminapi.BlockOf(&b)
-		shown.Expired = objects.HasPassed(shown.Until)
+		shown.Expired = c.HasPassed(shown.Until)
 		page(operation.SubjectNamed(b.Subject), 256+len(b.Subject)+len(b.Reason), func() { all.Blocks = append(all.Blocks, shown) })
 	}
 	info.Revision = policy.Revision

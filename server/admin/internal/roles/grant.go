@@ -11,7 +11,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
-	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/policy/access"
@@ -163,8 +162,8 @@ func (d *proposedChange) putGrants() error {
 	})
 }
 
-func inFuture(field string, t adminapi.Time) error {
-	if !objects.HasPassed(t) {
+func inFuture(c *operation.Call, field string, t adminapi.Time) error {
+	if !c.HasPassed(t) {
 		return nil
 	}
 	return fault.New(fault.Invalid, "%s: %v is in the past", field, t)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
-	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -63,17 +62,17 @@ func checkParts(parts []record.Grant, check func(record.HeldRole) error) error {
 // combineParts returns the parts that a grant has after the request.
 func (d *proposedChange) combineParts(prefix string, stored, given []record.Grant) (parts []record.Grant, err error) {
 	if d.r.Add { // the resources of an expired part must not return
-		parts = slices.DeleteFunc(slices.Clone(stored), hasExpired)
+		parts = slices.DeleteFunc(slices.Clone(stored), d.expired)
 	}
-	skipsExpired := d.Plan != nil && slices.ContainsFunc(given, func(part record.Grant) bool { return !hasExpired(part) }) // files outlive their times
+	skipsExpired := d.Plan != nil && slices.ContainsFunc(given, func(part record.Grant) bool { return !d.expired(part) }) // files outlive their times
 	for i, part := range given {
 		isNew := !slices.ContainsFunc(stored, func(old record.Grant) bool { return sameTerms(old, part) && containsAll(onOf(old), onOf(part)) })
-		if isNew && hasExpired(part) && skipsExpired {
+		if isNew && d.expired(part) && skipsExpired {
 			d.warn(fmt.Sprintf("a part of the grant of %s to %s expired at %v and is ignored", part.Role, d.resolver.Short(part.Subject), adminapi.TimeAt(part.Expires)))
 			continue
 		}
 		if isNew {
-			if err := cmp.Or(inFuture(partField(prefix, i)+"expires", adminapi.TimeAt(part.Expires)), mayGiveUntil(d.Call, part.Role, part.Expires)); err != nil {
+			if err := cmp.Or(inFuture(d.Call, partField(prefix, i)+"expires", adminapi.TimeAt(part.Expires)), mayGiveUntil(d.Call, part.Role, part.Expires)); err != nil {
 				return nil, err
 			}
 		}
@@ -178,7 +177,9 @@ func outlasts(a, b record.Grant) bool {
 
 func sameTerms(a, b record.Grant) bool { return outlasts(a, b) && outlasts(b, a) }
 
-func hasExpired(part record.Grant) bool { return objects.HasPassed(adminapi.TimeAt(part.Expires)) }
+func (d *proposedChange) expired(part record.Grant) bool {
+	return d.Call.HasPassed(adminapi.TimeAt(part.Expires))
+}
 
 func containsAll(list, values []string) bool {
 	return !slices.ContainsFunc(values, func(v string) bool { return !slices.Contains(list, v) })

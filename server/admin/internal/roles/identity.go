@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
@@ -38,7 +37,7 @@ func (q *permissionQuery) identify(as *adminapi.Somebody) (id *identity, err err
 		t, err := view.Token(0, as.Token)
 		if err == nil && isRevoked(q.Resolver, &t) {
 			id.denial.Why = id.who + " ended when all tokens of its user were revoked"
-		} else if objects.HasPassed(adminapi.TimeAt(t.Expires)) {
+		} else if q.Call.HasPassed(adminapi.TimeAt(t.Expires)) {
 			id.denial.Why = id.who + " expired at " + adminapi.TimeAt(t.Expires).String()
 		}
 		return err

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -224,7 +223,7 @@ func (d *proposedChange) putBlocks() error {
 			if !d.warnUnverified(subject) {
 				d.warnUnknownUser(subject, "block")
 			}
-			return cmp.Or(inFuture(field+".until", spec.Until), d.signOutOtherIDs(subject))
+			return cmp.Or(inFuture(d.Call, field+".until", spec.Until), d.signOutOtherIDs(subject))
 		}
 		return nil
 	})
@@ -456,7 +455,7 @@ func (d *proposedChange) after() (grants []record.Grant, blocks []record.Block) 
 // hasAdmin reports whether any subject holds an unrestricted, unexpired admin role and is not
 // blocked.
 func (h *Handlers) hasAdmin(terms *lookup.Resolver, grants []record.Grant, blocks []record.Block) (bool, error) {
-	now := record.LogTimeAt(time.Now())
+	now := record.LogTimeAt(terms.Call.Now())
 	blocked := make(map[string]bool)
 	for _, b := range blocks {
 		for _, subject := range terms.BlockedBy(b.Subject) {

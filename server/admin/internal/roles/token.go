@@ -92,7 +92,7 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	if err != nil {
 		return none, info, err
 	}
-	token.Hash, token.KeyID, token.Expires = secret.Hash, secret.KeyID, record.LogTimeAt(time.Now()).Add(ttl.Duration())
+	token.Hash, token.KeyID, token.Expires = secret.Hash, secret.KeyID, record.LogTimeAt(c.Now()).Add(ttl.Duration())
 	if expiry := c.TokenExpiry(); !expiry.IsZero() { // a delegated token cannot extend its own access
 		token.Expires = min(token.Expires, record.LogTimeAt(expiry))
 	}

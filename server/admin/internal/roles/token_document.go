@@ -101,7 +101,7 @@ func (h *Handlers) putTokenDocument(p *objects.Planner, d *objects.Document, old
 		d.Inactive = true
 		p.Warn("token %s was revoked and is not created again; remove its document, or replace its hash", d.Name)
 		return nil
-	case old != nil && objects.HasPassed(expires) && !objects.HasPassed(adminapi.TimeAt(was.Expires)) && p.Owners[d.ID()].DriftAt == 0:
+	case old != nil && p.Call.HasPassed(expires) && !p.Call.HasPassed(adminapi.TimeAt(was.Expires)) && p.Owners[d.ID()].DriftAt == 0:
 		return fault.New(fault.Invalid, "expires is in the past, but the token is valid until %v", adminapi.TimeAt(was.Expires)).
 			WithHint("correct the time; to end the token now, run: mcpraft token revoke %s", shell.Quote(d.Name))
 	case p.SkipExpired(d, expires):

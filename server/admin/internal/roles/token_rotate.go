@@ -3,7 +3,6 @@ package roles
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -51,7 +50,7 @@ func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *admin
 	}
 	t, err = view.Token(0, r.Name)
 	view.Close()
-	now := record.LogTimeAt(time.Now())
+	now := record.LogTimeAt(c.Now())
 	switch {
 	case fault.Of(err) == fault.NotFound:
 		return t, false, fault.As(err).WithHint("to list the API tokens, run: mcpraft token ls; to replace the bootstrap token, change auth.bootstrap_token_file on each node")

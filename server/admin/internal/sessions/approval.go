@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -61,7 +62,9 @@ func approvals(ctx context.Context, c *operation.Call, r *adminapi.ApprovalsRequ
 			return none, info, operation.WithField("after", err)
 		}
 	}
-	return operation.List(ctx, c, r.ReadOptions, r.Limit, func(view *fsm.View) iter.Seq2[record.Approval, error] { return ApprovalsIn(view, state, behind) },
+	return operation.List(ctx, c, r.ReadOptions, r.Limit, func(view *fsm.View) iter.Seq2[record.Approval, error] {
+		return ApprovalsIn(view, c.Now(), state, behind)
+	},
 		operation.Listing[record.Approval, adminapi.Approval]{
 			Size: func(a *record.Approval) int {
 				return 2048*(1+len(a.Decisions)) + 2*len(a.Tool) + len(strings.Join(a.Guardrails, `","`))
@@ -73,14 +76,14 @@ func approvals(ctx context.Context, c *operation.Call, r *adminapi.ApprovalsRequ
 }
 
 // ApprovalsIn lists the approvals whose current state is state, or all approvals if state is 0.
-func ApprovalsIn(view *fsm.View, state record.ApprovalState, behind record.ApprovalID) iter.Seq2[record.Approval, error] {
+func ApprovalsIn(view *fsm.View, now time.Time, state record.ApprovalState, behind record.ApprovalID) iter.Seq2[record.Approval, error] {
 	stored := view.Approvals(0, behind)
 	if state.Active() {
 		stored = view.ApprovalsIn(0, state, behind)
 	}
 	return func(yield func(record.Approval, error) bool) {
 		for a, err := range stored {
-			a.State = a.StateAt(view.Meta().Timeline, approval.Now(view))
+			a.State = a.StateAt(view.Meta().Timeline, approval.TimeIn(view, now))
 			if (err != nil || state == 0 || a.State == state) && !yield(a, err) {
 				return
 			}
@@ -100,7 +103,7 @@ func approvalFor(c *operation.Call, view *fsm.View, text string) (record.Approva
 	case err != nil && fault.Of(err) != fault.NotFound:
 		return found, err
 	case err == nil && (c.CanSee(found.Resource()) || Confirms(c, view, &found)):
-		found.State = found.StateAt(view.Meta().Timeline, approval.Now(view))
+		found.State = found.StateAt(view.Meta().Timeline, approval.TimeIn(view, c.Now()))
 		return found, nil
 	case c.Role == "": // admitted only by MayConfirm
 		return record.Approval{}, c.CheckAllowed(c.Route.Op.Name, c.Route.Resources)
