@@ -15,7 +15,9 @@ import (
 
 // checkPatchOptions rejects the options that concern owners.
 func checkPatchOptions(spec *adminapi.ApplySpec) error {
-	if spec.Owner != "" || spec.Prune || spec.Adopt || spec.AllowEmpty || spec.Resume {
+	setsOwner := spec.Owner != "" || spec.Adopt || spec.Resume
+	prunes := spec.Prune || spec.AllowEmpty
+	if setsOwner || prunes {
 		return fault.New(fault.Invalid, "patch cannot be used with owner, prune, adopt, allow_empty or resume").
 			WithHint("omit them, because a patch changes no owner and removes no object")
 	}
