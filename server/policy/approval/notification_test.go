@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -18,6 +19,7 @@ import (
 type fakeCluster struct{ raftnode.Replica }
 
 func (fakeCluster) Raise(_, _ string)                                           {}
+func (fakeCluster) Now() time.Time                                              { return time.Now() }
 func (fakeCluster) Clear(string)                                                {}
 func (fakeCluster) IsBlocked(*exchange.Caller) bool                             { return false }
 func (fakeCluster) Names(*fsm.View, record.Principal, string) map[string]string { return nil }
