@@ -282,6 +282,7 @@ func (e *unsentError) Unwrap() error { return e.error }
 
 func unknown(t target, err error) *fault.Error {
 	return fault.New(fault.OutcomeUnknown, "%s did not respond to the change (%v): it may or may not have been applied", t.addr, err).
+		WithStep(fault.StepRepeatRequest).
 		WithHint("read the record to check; with an Idempotency-Key, the same change can be retried safely").
 		WithDetail("addr", t.addr)
 }

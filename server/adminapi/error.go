@@ -19,15 +19,20 @@ type ErrorBody struct {
 // An Error describes a failed request. On the stream, the code is sent as the frame status, and
 // RetryAfter, Index and Timeline are in the body. Over HTTP, those three fields are headers.
 type Error struct {
-	Code       string            `cbor:"-" json:"code" enum:"invalid,unauthenticated,forbidden,not_found,conflict,precondition_failed,too_large,idempotency_mismatch,quota,no_leader,overloaded,stale,outcome_unknown,timeout,integrity,internal,unavailable,fenced,unreachable,unsupported,method_not_allowed,unsupported_format"`
-	Message    string            `cbor:"1,keyasint" json:"message"`                        // what failed and why
-	Hint       string            `cbor:"2,keyasint,omitempty" json:"hint,omitempty"`       // suggests how to fix the error
-	Retryable  bool              `cbor:"-" json:"retryable"`                               // the request can be retried unchanged
-	Details    map[string]string `cbor:"3,keyasint,omitempty" json:"details,omitempty"`    // machine-readable details, such as reason, field and step
-	RequestID  string            `cbor:"4,keyasint,omitempty" json:"request_id,omitempty"` // identifies the request in the node's log
-	RetryAfter Duration          `cbor:"5,keyasint,omitempty" json:"-"`                    // 0 if unspecified
-	Index      uint64            `cbor:"6,keyasint,omitempty" json:"-"`                    // the log index that the error reflects; 0 if none
-	Timeline   string            `cbor:"7,keyasint,omitempty" json:"-"`
+	Code      string `cbor:"-" json:"code" enum:"invalid,unauthenticated,forbidden,not_found,conflict,precondition_failed,too_large,idempotency_mismatch,quota,no_leader,overloaded,stale,outcome_unknown,timeout,integrity,internal,unavailable,fenced,unreachable,unsupported,method_not_allowed,unsupported_format"`
+	Message   string `cbor:"1,keyasint" json:"message"`                  // what failed and why
+	Hint      string `cbor:"2,keyasint,omitempty" json:"hint,omitempty"` // suggests how to fix the error
+	Retryable bool   `cbor:"-" json:"retryable"`                         // the request can be retried unchanged
+
+	// Data for programs, which must not read the message or the hint. Each detail is optional. `reason`
+	// distinguishes errors with the same code, `field` is the path of an invalid field in the request, `problem`
+	// describes that field's error, and `step` names the action of the hint. See docs/reference/errors.md.
+	Details map[string]string `cbor:"3,keyasint,omitempty" json:"details,omitempty"`
+
+	RequestID  string   `cbor:"4,keyasint,omitempty" json:"request_id,omitempty"` // identifies the request in the node's log
+	RetryAfter Duration `cbor:"5,keyasint,omitempty" json:"-"`                    // 0 if unspecified
+	Index      uint64   `cbor:"6,keyasint,omitempty" json:"-"`                    // the log index that the error reflects; 0 if none
+	Timeline   string   `cbor:"7,keyasint,omitempty" json:"-"`
 }
 
 // ErrorOf converts e to its wire form.

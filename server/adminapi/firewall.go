@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -119,27 +118,19 @@ func actionOf(deny bool) string {
 // rule numbers.
 func (s *FirewallSpec) Record() (record.Firewall, error) {
 	f := record.Firewall{Deny: s.Default == Deny}
-	var wrong []string
+	var wrong []fault.FieldError
 	if s.Default != "" && s.Default != Allow && s.Default != Deny {
-		wrong = append(wrong, fmt.Sprintf("default: must be allow or deny, not %.40q", s.Default))
+		wrong = append(wrong, fault.FieldError{Path: "default", Problem: fmt.Sprintf("must be allow or deny, not %.40q", s.Default)})
 	}
 	for i, r := range s.Rules {
 		if r.Action != Allow && r.Action != Deny && len(wrong) < maxInvalidActions {
-			wrong = append(wrong, fmt.Sprintf("rule %d action: must be allow or deny, not %.40q", i+1, r.Action))
+			wrong = append(wrong, record.FirewallRuleError(i, "action", fmt.Sprintf("must be allow or deny, not %.40q", r.Action)))
 		}
 		f.Rules = append(f.Rules, record.FirewallRule{
 			Protocol: r.Protocol, Source: r.Source, Destination: r.Destination, Port: r.Port, Deny: r.Action == Deny, Comment: r.Comment,
 		})
 	}
-	err := f.Validate()
-	if len(wrong) == 0 {
-		return f, err
-	}
-	const invalid = "firewall is not valid: "
-	if err != nil {
-		wrong = append(wrong, strings.TrimPrefix(fault.As(err).Message, invalid))
-	}
-	return f, fault.New(fault.Invalid, "%s%s", invalid, strings.Join(wrong, "; "))
+	return f, f.ValidateWith(wrong)
 }
 
 // maxInvalidActions limits how many invalid actions an error lists.

@@ -152,7 +152,7 @@ func (s *LimitSpec) Record(name string) (record.Limit, error) {
 		l.Algorithm = record.FixedWindow
 	}
 	if s.WhenUnsure != "" && s.WhenUnsure != LimitAllow && s.WhenUnsure != LimitRefuse {
-		return l, fault.New(fault.Invalid, "invalid when_unsure %.40q: must be allow or refuse", s.WhenUnsure)
+		return l, fault.InvalidValue("when_unsure", "%.40q: must be allow or refuse", s.WhenUnsure)
 	}
 	return l, nil
 }

@@ -39,7 +39,9 @@ func (h *Handlers) apply(ctx context.Context, c *operation.Call, r *adminapi.App
 	case spec.Resume && !c.IsAdmin():
 		err = fault.New(fault.Forbidden, "permission denied: only a full administrator can apply the state directory").WithHint("ask an administrator")
 	case spec.Resume && h.Directory == nil:
-		err = fault.New(fault.Unsupported, "node %s has no state directory", h.Node).WithHint("set state.dir on every node, or apply files with -f")
+		err = fault.New(fault.Unsupported, "node %s has no state directory", h.Node).
+			WithStep(fault.StepConfigure).
+			WithHint("set state.dir on every node, or apply files with -f")
 	case spec.Resume:
 	case spec.Owner == record.DirectoryOwner && !spec.DryRun:
 		err = fault.New(fault.Invalid, "owner %s is reserved for the state directory", spec.Owner).WithHint("to apply the directory now, run: mcpraft apply --resume")

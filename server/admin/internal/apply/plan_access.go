@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -20,9 +19,6 @@ type storedDocument struct {
 	d   *objects.Document
 	old *objects.Stored
 }
-
-// positionInRequest matches the start of an error about one rule of a request.
-var positionInRequest = regexp.MustCompile(`^(settings|[a-z]+\[\d+\])(\.|: )`)
 
 // An accessChange collects the documents and removals of all kinds of access rules into one request,
 // so that the checks for orphaned grants and for a remaining administrator see the final rules.
@@ -139,10 +135,21 @@ func (c *accessChange) remove(k *objects.Kind, old *objects.Stored) {
 
 // locate replaces the position in the request with the position of the document.
 func (c *accessChange) locate(err error) error {
-	e := *fault.As(err)
-	if found := positionInRequest.FindStringSubmatch(e.Message); found != nil && c.sources[found[1]] != nil {
-		e.Message = strings.TrimPrefix(e.Message, found[0])
-		return c.sources[found[1]].Wrap(&e)
+	e := fault.As(err)
+	for position, document := range c.sources { // at most one matches
+		inner, ok := fault.CutPath(e.Location(), position)
+		if !ok {
+			continue
+		}
+		bare := e.WithoutLocation()
+		if inner != "" {
+			bare.Message = inner + ": " + bare.Message
+		}
+		fields := bare.Fields()
+		for i := range fields {
+			fields[i].Path, _ = fault.CutPath(fields[i].Path, position)
+		}
+		return document.Wrap(bare.WithFields(fields...))
 	}
 	return objects.Prefixed("cannot change the access rules", err)
 }

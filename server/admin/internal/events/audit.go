@@ -92,7 +92,7 @@ var generatedID = regexp.MustCompile(`^([0-9a-f]{8}-[0-9a-z]+|t-[0-9a-f]{32})$`)
 // release or configuration.
 func (h *Handlers) auditQuery(ctx context.Context, c *operation.Call, r *adminapi.AuditRequest) (q *audit.Query, misspelled, err error) {
 	if r.Limit > adminapi.MaxAuditRows {
-		return nil, nil, fault.New(fault.Invalid, "invalid limit %d: must be at most %d", r.Limit, adminapi.MaxAuditRows)
+		return nil, nil, fault.InvalidValue("limit", "%d: must be at most %d", r.Limit, adminapi.MaxAuditRows)
 	}
 	q = &audit.Query{Oldest: r.Oldest, Limit: int(r.Limit), Filter: audit.Filter{Text: r.Text, Names: c.CheckReadsUsers() == nil}}
 	if q.Limit == 0 {
@@ -105,7 +105,7 @@ func (h *Handlers) auditQuery(ctx context.Context, c *operation.Call, r *adminap
 		q.Filter.Until = r.Until.Time().UnixMicro()
 	}
 	if r.Since != 0 && r.Until != 0 && r.Until <= r.Since {
-		return nil, nil, fault.New(fault.Invalid, "invalid until %v: must be later than since %v", r.Until, r.Since)
+		return nil, nil, fault.InvalidValue("until", "%v: must be later than since %v", r.Until, r.Since)
 	}
 	if err := setDetailFilters(&q.Filter, &r.AuditFilter); err != nil {
 		return nil, nil, err
@@ -210,7 +210,7 @@ func parseCursor(text string) (*audit.Position, error) {
 		p.Chain, p.Number, ok = auditstore.ParseID(id)
 	}
 	if err != nil || !ok {
-		return nil, fault.New(fault.Invalid, "invalid cursor %.80q: must be the next value of a previous page", text).WithHint("omit the cursor to start from the first page")
+		return nil, fault.InvalidValue("cursor", "%.80q: must be the next value of a previous page", text).WithHint("omit the cursor to start from the first page")
 	}
 	return p, nil
 }
@@ -297,7 +297,7 @@ func (h *Handlers) putAuditSettings(ctx context.Context, c *operation.Call, r *a
 // auditRecord validates s, resolves its names and converts it to the stored form.
 func auditRecord(s *adminapi.AuditSettings, subject, pattern func(field, text string) (string, error)) (to record.AuditSettings, err error) {
 	if s.KeepFor < 0 {
-		return to, fault.New(fault.Invalid, "invalid keep_for %v: must not be negative", s.KeepFor)
+		return to, fault.InvalidValue("keep_for", "%v: must not be negative", s.KeepFor)
 	}
 	to = record.AuditSettings{Calls: s.Calls, MaxAge: uint64(s.KeepFor), MaxBytes: s.KeepBytes, Usage: record.UsageMode(s.Usage)}
 	switch s.WhenFull {
@@ -305,7 +305,7 @@ func auditRecord(s *adminapi.AuditSettings, subject, pattern func(field, text st
 		to.Drop = true
 	case "", adminapi.AuditRefuse:
 	default:
-		return to, fault.New(fault.Invalid, "invalid when_full %.40q: must be refuse or drop", s.WhenFull)
+		return to, fault.InvalidValue("when_full", "%.40q: must be refuse or drop", s.WhenFull)
 	}
 	for i, r := range s.Rules {
 		rule := record.AuditRule{Level: record.AuditLevel(r.Level), Arguments: record.AuditArguments(r.Arguments), Fields: r.Fields, Before: r.Before, Errors: r.Errors}
@@ -365,7 +365,7 @@ func (h *Handlers) eraseAudit(ctx context.Context, c *operation.Call, r *adminap
 			WithHint("to erase all events of that user, name the user as ISSUER#NAME")
 	}
 	if s, _ := record.ParseSubject(user); s.Kind != record.SubjectUser {
-		return adminapi.ErasedAudit{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid user %.80q: must be a single user, as user:ISSUER#NAME", r.User)
+		return adminapi.ErasedAudit{}, adminapi.Info{}, fault.InvalidValue("user", "%.80q: must be a single user, as user:ISSUER#NAME", r.User)
 	}
 	var spellings []record.Principal
 	err = n.Read(func(view *fsm.View) (err error) {
@@ -444,7 +444,10 @@ func changesBy(ctx context.Context, c *operation.Call, user string) (numbers []u
 
 func (h *Handlers) hashAudit(_ context.Context, _ *operation.Call, r *adminapi.HashAuditSpec) (adminapi.HashedValue, adminapi.Info, error) {
 	if len(r.Value) == 0 {
-		return adminapi.HashedValue{}, adminapi.Info{}, fault.New(fault.Invalid, "value is missing").WithHint(`send {"value": "ARGUMENT VALUE"}`)
+		return adminapi.HashedValue{}, adminapi.Info{}, fault.New(fault.Invalid, "value is missing").
+			AtField("value").
+			WithReason(fault.ReasonMissing).
+			WithHint(`send {"value": "ARGUMENT VALUE"}`)
 	}
 	return adminapi.HashedValue{Hash: h.Reader.Hash(r.Value)}, adminapi.Info{}, nil
 }

@@ -31,7 +31,7 @@ func setDetailFilters(to *audit.Filter, from *adminapi.AuditFilter) (err error) 
 		return err
 	}
 	if from.Failures && !from.Calls {
-		return fault.New(fault.Invalid, "invalid failures: requires calls=true").WithHint("add calls=true, or filter all events by outcome")
+		return fault.InvalidField("failures", "requires calls=true").WithHint("add calls=true, or filter all events by outcome")
 	}
 	to.Guardrail, to.Failures, to.Changes = from.Guardrail, from.Failures, from.Changes
 	if from.RequestID != "" {

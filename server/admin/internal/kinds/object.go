@@ -134,7 +134,9 @@ func checkReferences(n *lookup.Resolver, spec record.Spec) error {
 	defer view.Close()
 	for _, id := range referring.References() {
 		if _, err := view.Credential(0, id.Name); id.Kind == record.KindCredential && fault.Of(err) == fault.NotFound {
-			return fault.New(fault.Invalid, "credential %s does not exist", id.Name).WithHint("to create it, run: mcpraft credentials add %s --value-file FILE", id.Name)
+			return fault.New(fault.Invalid, "credential %s does not exist", id.Name).
+				WithDetail(fault.DetailValue, id.Name).
+				WithHint("to create it, run: mcpraft credentials add %s --value-file FILE", id.Name)
 		}
 	}
 	return nil

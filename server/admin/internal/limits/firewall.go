@@ -92,9 +92,9 @@ func (h *Handlers) packetOf(t *adminapi.FirewallTest) (p firewall.Packet, err er
 	ports := h.Firewall.Ports()
 	switch port := t.Port; {
 	case p.Protocol != record.ProtocolTCP && p.Protocol != record.ProtocolUDP && p.Protocol != record.ProtocolICMP:
-		return p, fault.New(fault.Invalid, "invalid protocol %.40q: must be tcp, udp or icmp", t.Protocol)
+		return p, fault.InvalidValue("protocol", "%.40q: must be tcp, udp or icmp", t.Protocol)
 	case p.Protocol == record.ProtocolICMP && port != "":
-		return p, fault.New(fault.Invalid, "invalid port: icmp has no ports")
+		return p, fault.InvalidField("port", "icmp has no ports")
 	case p.Protocol == record.ProtocolICMP:
 	case p.Protocol == record.ProtocolTCP && (port == "" || port == record.PortMCP):
 		p.Port = ports.MCP
@@ -103,7 +103,7 @@ func (h *Handlers) packetOf(t *adminapi.FirewallTest) (p firewall.Packet, err er
 	default:
 		n, err := strconv.ParseUint(port, 10, 16)
 		if err != nil || n == 0 {
-			return p, fault.New(fault.Invalid, "invalid port %.40q: must be a number from 1 to 65535%s", port, map[bool]string{true: ", mcp or admin"}[p.Protocol == record.ProtocolTCP])
+			return p, fault.InvalidValue("port", "%.40q: must be a number from 1 to 65535%s", port, map[bool]string{true: ", mcp or admin"}[p.Protocol == record.ProtocolTCP])
 		}
 		p.Port = uint16(n)
 	}
@@ -113,7 +113,7 @@ func (h *Handlers) packetOf(t *adminapi.FirewallTest) (p firewall.Packet, err er
 func addressOf(field, text string) (netip.Addr, error) {
 	a, err := netip.ParseAddr(text)
 	if err != nil {
-		return a, fault.New(fault.Invalid, "invalid %s %.80q: must be an IP address, such as 10.1.2.3", field, text)
+		return a, fault.InvalidValue(field, "%.80q: must be an IP address, such as 10.1.2.3", text)
 	}
 	return a.Unmap().WithZone(""), nil
 }

@@ -31,7 +31,7 @@ func (c *Call) mergePatch(ctx context.Context, r Request, options *adminapi.Writ
 	}
 	patch := jsontext.Value(options.Patch)
 	if !patch.IsValid() || patch.Kind() != '{' {
-		return fault.New(fault.Invalid, "invalid patch: must be a JSON object without duplicate names").
+		return fault.InvalidField("patch", "must be a JSON object without duplicate names").
 			WithHint(`send only the fields to change, as in {"disabled": true}; null resets a field`)
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)

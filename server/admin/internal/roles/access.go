@@ -36,7 +36,7 @@ func (h *Handlers) access(ctx context.Context, c *operation.Call, r *adminapi.Ac
 	var done int
 	if r.After != "" {
 		if _, err := fmt.Sscanf(r.After, "%d.%d", &revision, &done); err != nil || done < 0 {
-			return adminapi.Access{}, info, fault.New(fault.Invalid, "invalid after %.40q: must be the next value of a previous page", r.After)
+			return adminapi.Access{}, info, fault.InvalidValue("after", "%.40q: must be the next value of a previous page", r.After)
 		}
 		if revision != policy.Revision {
 			return adminapi.Access{}, info, fault.New(fault.Precondition, "the access rules have changed since the previous page").WithHint("list them again from the first page")

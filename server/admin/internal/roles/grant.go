@@ -166,7 +166,7 @@ func inFuture(c *operation.Call, field string, t adminapi.Time) error {
 	if !c.HasPassed(t) {
 		return nil
 	}
-	return fault.New(fault.Invalid, "%s: %v is in the past", field, t)
+	return fault.At(field, fault.New(fault.Invalid, "%v is in the past", t))
 }
 
 func LogTime(t adminapi.Time) record.LogTime {
@@ -277,6 +277,7 @@ func (d *proposedChange) removeRoles() error {
 				WithHint("assign other roles to these API tokens first: mcpraft token roles NAME --role ROLE")
 		case len(holders[name]) > 0:
 			return fault.New(fault.Conflict, "the role %s is held by %s", name, operation.AbbreviateList(holders[name])).
+				WithReason(fault.ReasonInUse).
 				WithHint("to revoke its grants in the same change, run: mcpraft auth roles rm %s --revoke", name)
 		}
 		d.change("role "+name, adminapi.RoleSpecOf(&d.roles[at]), nil)

@@ -51,11 +51,14 @@ func (h *Handlers) parsePermissionQuery(ctx context.Context, c *operation.Call, 
 		return nil, info, err
 	}
 	if permission == "" {
-		return nil, info, fault.New(fault.Invalid, "permission is missing").WithHint("specify a permission, such as tools.call or upstreams.put")
+		return nil, info, fault.New(fault.Invalid, "permission is missing").
+			AtField("permission").
+			WithReason(fault.ReasonMissing).
+			WithHint("specify a permission, such as tools.call or upstreams.put")
 	}
 	if !slices.Contains(operation.Permissions(), permission) {
 		if strings.Contains(permission, "*") {
-			return nil, info, fault.New(fault.Invalid, "invalid permission %.80q: must be a single permission, without a wildcard", permission)
+			return nil, info, fault.InvalidValue("permission", "%.80q: must be a single permission, without a wildcard", permission)
 		}
 		return nil, info, lookup.KnownPermission(permission)
 	}

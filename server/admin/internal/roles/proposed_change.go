@@ -124,7 +124,7 @@ func (d *proposedChange) settings() error {
 	if to.Mode != "" {
 		mode, err := record.ParseAccessMode(to.Mode)
 		if err != nil {
-			return fault.New(fault.Invalid, "settings.mode: %v", err)
+			return fault.At("settings.mode", fault.New(fault.Invalid, "%v", err))
 		}
 		if mode != s.Mode && s.Mode == record.AccessEnforce { // the other modes allow every MCP request
 			if err := d.Require(d.DelegablePermissions(), d.Route.Op.Name, record.Pattern{What: record.PatternCluster}); err != nil {
@@ -198,6 +198,7 @@ func (d *proposedChange) putBlocks() error {
 		}
 		if slices.ContainsFunc(d.resolver.Names.Standing, func(p record.Principal) bool { return record.UserOf(p).String() == subject }) {
 			return fault.New(fault.Invalid, "cannot block %s: it holds the bootstrap token, which is needed to recover access", subject).
+				WithStep(fault.StepReplaceToken).
 				WithHint("to replace the token, change the file in auth.bootstrap_token_file on every node")
 		}
 		users := d.resolver.Spellings(d.resolver.OwnerOf(subject))
@@ -427,6 +428,7 @@ func (h *Handlers) checkAdminRemains(d *proposedChange) error {
 		return err
 	}
 	return fault.New(fault.Conflict, "this change would leave no user or token with the admin role").
+		WithStep(fault.StepReplaceToken).
 		WithHint("to apply it anyway, add --force (force: true); to regain admin access afterward, put a token in a node's auth.bootstrap_token_file and restart the node")
 }
 

@@ -90,7 +90,7 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	}
 	secret, err := h.Tokens.NewToken(r.Name)
 	if err != nil {
-		return none, info, err
+		return none, info, operation.InvalidName(err)
 	}
 	token.Hash, token.KeyID, token.Expires = secret.Hash, secret.KeyID, record.LogTimeAt(c.Now()).Add(ttl.Duration())
 	if expiry := c.TokenExpiry(); !expiry.IsZero() { // a delegated token cannot extend its own access
@@ -117,11 +117,12 @@ func tokenRecord(spec *adminapi.TokenSpec, issuers map[string]string) (t record.
 	}
 	if spec.Admin && len(spec.Roles) > 0 {
 		return t, fault.New(fault.Invalid, "admin cannot be used with roles: the roles define all of a token's permissions").
+			AtField("admin").
 			WithHint("omit admin, or assign the admin role")
 	}
 	if spec.User != nil {
 		if spec.User.Issuer == record.NodeIssuer {
-			return t, fault.New(fault.Invalid, "invalid user: the issuer \"node\" is reserved for cluster nodes")
+			return t, fault.InvalidField("user", "the issuer \"node\" is reserved for cluster nodes")
 		}
 		t.Principal = record.Principal(*spec.User)
 		if url, ok := issuers[spec.User.Issuer]; ok { // otherwise a block of the user would not match the token
@@ -178,7 +179,7 @@ func (h *Handlers) checkRenewable(ctx context.Context, c *operation.Call, t *rec
 
 func checkTokenTTL(ttl adminapi.Duration) error {
 	if ttl < adminapi.DurationOf(time.Second) || ttl > adminapi.MaxTokenTTL {
-		return fault.New(fault.Invalid, "invalid ttl %v: must be between 1s and %v; API tokens always expire", ttl, adminapi.MaxTokenTTL)
+		return fault.InvalidValue("ttl", "%v: must be between 1s and %v; API tokens always expire", ttl, adminapi.MaxTokenTTL)
 	}
 	return nil
 }

@@ -35,6 +35,7 @@ func (h *Handlers) adoptToken(ctx context.Context, c *operation.Call, r *adminap
 	case err != nil:
 	case c.Caller.Token != "" || len(c.Caller.Creators) > 0 || !slices.Contains(h.Names.Standing, c.Caller.Principal):
 		err = fault.New(fault.Forbidden, "permission denied: only the bootstrap token can adopt a token").
+			WithStep(fault.StepReplaceToken).
 			WithHint("set MCPRAFT_TOKEN_FILE to the file that auth.bootstrap_token_file names, and run the command again")
 	case shown.Disabled != "":
 		err = fault.New(fault.Conflict, "cannot adopt token %s: it is disabled (%s), and a user who is denied may know its secret", t.Name, shown.Disabled).

@@ -56,7 +56,7 @@ func declaredToken(d *objects.Document) (r *adminapi.CreateTokenRequest, hash []
 	case spec.KeepSecret:
 		return r, nil, nil
 	case err != nil || !prefixed || len(hash) != record.TokenHashBytes:
-		return nil, nil, fault.New(fault.Invalid, "invalid hash: must be %s and 64 hexadecimal digits", adminapi.TokenHashPrefix).WithHint("%s", offlineTokenHint(d.Name))
+		return nil, nil, fault.InvalidField("hash", "must be %s and 64 hexadecimal digits", adminapi.TokenHashPrefix).WithHint("%s", offlineTokenHint(d.Name))
 	}
 	return r, hash, nil
 }
@@ -72,7 +72,7 @@ func checkTokenDocument(d *objects.Document) error {
 	}
 	switch expires := d.Value.(*adminapi.TokenDocument).Expires; {
 	case time.Until(expires.Time()) > adminapi.MaxTokenTTL.Duration():
-		return fault.New(fault.Invalid, "invalid expires %v: must be at most 366 days from now; API tokens always expire", expires)
+		return fault.InvalidValue("expires", "%v: must be at most 366 days from now; API tokens always expire", expires)
 	case expires == 0:
 		return fault.New(fault.Invalid, "spec.expires is missing").WithHint("API tokens always expire; give a time such as %s", time.Now().AddDate(0, 3, 0).UTC().Format(time.DateOnly+"T00:00:00Z"))
 	}

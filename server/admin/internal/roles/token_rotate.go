@@ -53,7 +53,9 @@ func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *admin
 	now := record.LogTimeAt(c.Now())
 	switch {
 	case fault.Of(err) == fault.NotFound:
-		return t, false, fault.As(err).WithHint("to list the API tokens, run: mcpraft token ls; to replace the bootstrap token, change auth.bootstrap_token_file on each node")
+		return t, false, fault.As(err).
+			WithStep(fault.StepReplaceToken).
+			WithHint("to list the API tokens, run: mcpraft token ls; to replace the bootstrap token, change auth.bootstrap_token_file on each node")
 	case err != nil:
 		return t, false, err
 	case r.TTL != 0:

@@ -61,7 +61,7 @@ func (h *Handlers) resolveTokenUser(ctx context.Context, c *operation.Call, spec
 		}
 		reason = "no known user has that verified address or subject"
 	}
-	return "", fault.New(fault.Invalid, "invalid user %.100q: %s", text, reason).
+	return "", fault.InvalidValue("user", "%.100q: %s", text, reason).
 		WithHint("pass --for %s#SUBJECT (see mcpraft users ls); for a user without an identity provider, pass --for mcpraft#NAME (in the API, also set literal_user)",
 			cmp.Or(strings.Join(slices.Sorted(maps.Keys(h.Names.Issuers)), "#SUBJECT or "), "ISSUER"))
 }

@@ -153,7 +153,7 @@ func (h *Handlers) decideApproval(ctx context.Context, c *operation.Call, r *adm
 		return shown, info, err
 	}
 	if r.Decision != adminapi.DecisionAllow && r.Decision != adminapi.DecisionDeny {
-		return shown, info, fault.New(fault.Invalid, "invalid decision %.40q: must be allow or deny", r.Decision)
+		return shown, info, fault.InvalidValue("decision", "%.40q: must be allow or deny", r.Decision)
 	}
 	command := &fsm.DecideApproval{ID: found.ID, Binding: found.Binding, Decision: record.Decision{By: approval.PartyOf(&c.Caller), Allow: r.Decision == adminapi.DecisionAllow, Reason: r.Reason}}
 	if len(r.Reason) <= record.MaxReason { // the audit log cannot be changed later; a longer reason is rejected

@@ -42,7 +42,7 @@ func whereIs(ctx context.Context, c *operation.Call, r *adminapi.WhereIsRequest)
 		return adminapi.Entry{}, adminapi.Info{}, err
 	}
 	if r.Key == "" || len(r.Key) > record.MaxKey {
-		return adminapi.Entry{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid key: it has %d bytes, must have 1 to %d", len(r.Key), record.MaxKey)
+		return adminapi.Entry{}, adminapi.Info{}, fault.InvalidField("key", "it has %d bytes, must have 1 to %d", len(r.Key), record.MaxKey)
 	}
 	view, info, err := c.View(ctx, r.ReadOptions, adminapi.Linearizable)
 	if err != nil {

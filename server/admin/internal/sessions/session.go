@@ -74,10 +74,10 @@ func createSession(ctx context.Context, c *operation.Call, r *adminapi.CreateSes
 		return none, adminapi.Info{}, err
 	}
 	if r.TTL < 0 {
-		return none, adminapi.Info{}, fault.New(fault.Invalid, "invalid ttl %v: must not be negative", r.TTL)
+		return none, adminapi.Info{}, fault.InvalidValue("ttl", "%v: must not be negative", r.TTL)
 	}
 	if !replicated(r.ID) {
-		return none, adminapi.Info{}, fault.New(fault.Invalid, "invalid id: this format is reserved for node-local sessions").
+		return none, adminapi.Info{}, fault.InvalidField("id", "this format is reserved for node-local sessions").
 			WithHint("choose an ID that is not %d characters long", len(r.ID))
 	}
 	if session.ID == "" {
@@ -197,7 +197,7 @@ func parseUserFilter(text string) (*record.Principal, error) {
 	}
 	issuer, subject, ok := strings.Cut(text, "#")
 	if !ok || issuer == "" || subject == "" {
-		return nil, fault.New(fault.Invalid, "invalid user %q: must have the form issuer#subject", text).
+		return nil, fault.InvalidValue("user", "%q: must have the form issuer#subject", text).
 			WithHint("for example, the user of the API token ci is mcpraft#ci; list without this filter to see other users")
 	}
 	return &record.Principal{Issuer: issuer, Subject: subject}, nil

@@ -76,7 +76,7 @@ func taskStatuses(filter string) (selected []record.TaskStatus, err error) {
 		names = append(names, s.String())
 	}
 	if selected == nil {
-		err = fault.New(fault.Invalid, "invalid status %.40q: must be one of %s", filter, strings.Join(names, ", "))
+		err = fault.InvalidValue("status", "%.40q: must be one of %s", filter, strings.Join(names, ", "))
 	}
 	return selected, err
 }

@@ -243,7 +243,7 @@ func patternOf(c *operation.Call, snapshot *catalog.Snapshot, field, text string
 	of, err := lookup.ParsePattern(c, snapshot, text)
 	if fault.Of(err) == fault.Invalid {
 		said := fault.As(err)
-		return "", fault.New(fault.Invalid, "%s: %s", field, said.Message).WithHint("%s", said.Hint)
+		return "", fault.At(field, said)
 	}
 	return of.String(), err
 }

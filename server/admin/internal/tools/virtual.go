@@ -82,12 +82,12 @@ func requireMatches(ctx context.Context, c *operation.Call, snapshot *catalog.Sn
 			return nil
 		}
 		if _, err := view.Upstream(0, of.Server); fault.Of(err) == fault.NotFound {
-			return fault.New(fault.Invalid, "%s.of: no server is named %q", field, of.Server).WithHint("correct the name, or add the server first")
+			return fault.At(field+".of", fault.New(fault.Invalid, "no server is named %q", of.Server).WithHint("correct the name, or add the server first"))
 		}
 		lists := func(i *catalog.Item) bool { return i.Alias == of.Server }
 		matches := func(i *catalog.Item) bool { return i.MatchedBy(of) }
 		if (of.What == record.PatternTool || of.What == record.PatternPrompt) && slices.ContainsFunc(listed, lists) && !slices.ContainsFunc(listed, matches) {
-			return fault.New(fault.Invalid, "%s.of: %s lists no %s that matches %q", field, of.Server, of.What, item.Of).WithHint("correct the name")
+			return fault.At(field+".of", fault.New(fault.Invalid, "%s lists no %s that matches %q", of.Server, of.What, item.Of).WithHint("correct the name"))
 		}
 		return nil
 	})

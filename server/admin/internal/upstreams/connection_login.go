@@ -94,11 +94,11 @@ func (h *Handlers) beginUpstreamLogin(ctx context.Context, c *operation.Call, r 
 func (h *Handlers) loginDestination(o *adminapi.LoginOptions) (to useraccount.Destination, err error) {
 	switch {
 	case o.Port == 0 && o.Console == "":
-		return to, fault.New(fault.Invalid, "invalid port: must be the loopback port at which the browser ends")
+		return to, fault.InvalidField("port", "must be the loopback port at which the browser ends")
 	case o.Console == "":
 		return useraccount.Destination{Port: o.Port}, nil
 	case o.Port != 0:
-		return to, fault.New(fault.Invalid, "invalid console: must not be combined with port")
+		return to, fault.InvalidField("console", "must not be combined with port")
 	}
 	members, err := h.Membership.Known()
 	if err != nil {

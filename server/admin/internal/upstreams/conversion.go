@@ -14,7 +14,7 @@ import (
 
 func (h *Handlers) convertOpenAPI(ctx context.Context, c *operation.Call, r *adminapi.ConvertOpenAPIRequest) (none adminapi.Conversion, info adminapi.Info, err error) {
 	if r.Document == "" {
-		return none, info, fault.New(fault.Invalid, "invalid document: must be the text of an OpenAPI description")
+		return none, info, fault.InvalidField("document", "must be the text of an OpenAPI description")
 	}
 	if !h.conversions.TryTake(1) {
 		return none, info, fault.New(fault.Overloaded, "this node is already converting a description").WithHint("try again in a few seconds").After(time.Second)

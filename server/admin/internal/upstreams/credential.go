@@ -63,10 +63,10 @@ func (h *Handlers) putCredential(ctx context.Context, c *operation.Call, r *admi
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
 	if r.Kind != record.CredentialOAuth && r.AuthMethod+r.Issuer+r.ClientAssertion != "" {
-		return adminapi.Receipt{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid kind: must be oauth for auth_method, issuer and client_assertion")
+		return adminapi.Receipt{}, adminapi.Info{}, fault.InvalidField("kind", "must be oauth for auth_method, issuer and client_assertion")
 	}
 	if (r.Kind == record.CredentialVariables) != (len(r.Variables) > 0) {
-		return adminapi.Receipt{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid variables: must have at least one name for kind variables, and none for another kind")
+		return adminapi.Receipt{}, adminapi.Info{}, fault.InvalidField("variables", "must have at least one name for kind variables, and none for another kind")
 	}
 	if r.Kind == record.CredentialLogin || r.Kind == record.CredentialKey || r.Kind == record.CredentialExchange {
 		credential, err := h.loginCredential(ctx, c, r)
@@ -76,7 +76,7 @@ func (h *Handlers) putCredential(ctx context.Context, c *operation.Call, r *admi
 		return h.putLoginCredential(ctx, c, r, &credential)
 	}
 	if r.Login != nil {
-		return adminapi.Receipt{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid login: requires kind login, key or exchange")
+		return adminapi.Receipt{}, adminapi.Info{}, fault.InvalidField("login", "requires kind login, key or exchange")
 	}
 	if err := validSecret(r); err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
@@ -117,11 +117,12 @@ func (h *Handlers) checkAssertion(c *record.Credential, secret string) error {
 	}
 	key, err := oauth.ParseKey(secret)
 	if err != nil {
-		return fault.New(fault.Invalid, "invalid secret: %v", err)
+		return fault.InvalidField("secret", "%v", err)
 	}
 	if key.Certificate != nil {
 		if c.CertificateExpires = record.LogTimeAt(key.Certificate.NotAfter); time.Now().After(key.Certificate.NotAfter) {
 			return fault.New(fault.Invalid, "invalid private key: its certificate expired on %s", key.Certificate.NotAfter.Format(time.DateOnly)).
+				AtField("secret").
 				WithHint("register a new certificate at the provider, and save it in one file with its key")
 		}
 	}
@@ -148,9 +149,12 @@ func validSecret(r *adminapi.PutCredentialRequest) error {
 	switch lines := strings.Split(r.Secret, "\n"); {
 	case r.ClientAssertion != "": // the record's rules reject a secret
 	case strings.TrimSpace(r.Secret) == "":
-		return fault.New(fault.Invalid, "secret is missing")
+		return fault.New(fault.Invalid, "secret is missing").
+			AtField("secret").
+			WithReason(fault.ReasonMissing)
 	case len(r.Secret) > maxSecret:
-		return fault.New(fault.TooLarge, "invalid secret: it has %d bytes, the limit is %d", len(r.Secret), maxSecret)
+		return fault.New(fault.TooLarge, "invalid secret: it has %d bytes, the limit is %d", len(r.Secret), maxSecret).
+			AtField("secret")
 	case r.AuthMethod != "": // see checkAssertion
 	case r.Kind == record.CredentialVariables:
 		_, err := new(credentialRecord(r.Name, &r.CredentialSpec)).Environment(r.Secret)
@@ -161,13 +165,14 @@ func validSecret(r *adminapi.PutCredentialRequest) error {
 		at := strings.IndexFunc(r.Secret, unfit)
 		line := strings.Count(r.Secret[:at], "\n")
 		if r.Kind == record.CredentialBasic || line >= len(names) {
-			return fault.New(fault.Invalid, "invalid secret: the character at byte %d is not allowed in a %s", at, noun)
+			return fault.InvalidField("secret", "the character at byte %d is not allowed in a %s", at, noun)
 		}
 		at -= strings.LastIndexByte(r.Secret[:at], '\n') + 1
 		return fault.New(fault.Invalid, "invalid value for %s: the character at byte %d is not allowed in a %s", names[line], at, noun).
+			AtField("secret").
 			WithHint("use only printable ASCII, and encode other characters as the server expects")
 	case len(lines) != len(names):
-		return fault.New(fault.Invalid, "invalid secret: it has %d lines for %d %ss; put each value on a separate line, in the order of the %[3]ss", len(lines), len(names), noun)
+		return fault.InvalidField("secret", "it has %d lines for %d %ss; put each value on a separate line, in the order of the %[3]ss", len(lines), len(names), noun)
 	}
 	return nil
 }

@@ -26,21 +26,26 @@ func (h *Handlers) loginCredential(ctx context.Context, c *operation.Call, r *ad
 	case l == nil:
 		return login, fault.New(fault.Invalid, "invalid credential: kind %s requires login", r.Kind).WithHint("use mcpraft upstreams add with --login or --personal-key")
 	case r.TokenURL != "" && !discovered:
-		return login, fault.New(fault.Invalid, "invalid token_url: kind %s does not take one", r.Kind).WithHint("to choose the provider, set login.issuer")
+		return login, fault.InvalidField("token_url", "kind %s does not take one", r.Kind).WithHint("to choose the provider, set login.issuer")
 	case (l.OmitResource || l.HeaderCredential != "") && !discovered:
 		return login, fault.New(fault.Invalid, "invalid credential: login.omit_resource and login.header_credential require kind login, or kind exchange with a client_id")
 	case r.Kind == record.CredentialKey && (r.Secret+r.ClientID+r.Resource+l.Issuer != "" || len(r.Scopes) > 0):
 		return login, fault.New(fault.Invalid, "invalid credential: kind key cannot be used with a secret or with OAuth settings")
 	case r.Kind == record.CredentialExchange && h.SignInURL == "":
-		return login, fault.New(fault.Unsupported, "a token exchange needs users' tokens from the identity provider, but they do not sign in at this gateway").WithHint("set auth.sign_in on every node")
+		return login, fault.New(fault.Unsupported, "a token exchange needs users' tokens from the identity provider, but they do not sign in at this gateway").
+			WithStep(fault.StepConfigure).
+			WithHint("set auth.sign_in on every node")
 	case r.Kind == record.CredentialExchange && !discovered && r.Secret+l.Issuer+l.Registration+l.AuthMethod != "":
 		return login, fault.New(fault.Invalid, "invalid credential: a token exchange uses the issuer and the client of the user's sign-in, and takes no others").
 			WithHint("if the server has its own authorization server, pass your client there with --client-id and --client-secret-file")
 	case r.Kind == record.CredentialExchange && cmp.Or(l.Registration, record.RegistrationManual) != record.RegistrationManual:
-		return login, fault.New(fault.Invalid, "invalid registration %.40q: a token exchange needs a preregistered client", l.Registration).WithHint("omit the registration")
+		return login, fault.InvalidValue("registration", "%.40q: a token exchange needs a preregistered client", l.Registration).WithHint("omit the registration")
 	}
-	if err := cmp.Or(record.ValidCredentialName(r.Name), upstream.ValidHeader(r.Header)); err != nil {
-		return login, fault.New(fault.Invalid, "%v", err)
+	if err := record.ValidCredentialName(r.Name); err != nil {
+		return login, operation.InvalidName(err)
+	}
+	if err := upstream.ValidHeader(r.Header); err != nil {
+		return login, fault.New(fault.Invalid, "%v", err).AtField("header")
 	}
 	if r.Secret != "" {
 		if err := validSecret(r); err != nil {
@@ -134,7 +139,7 @@ func (h *Handlers) discoverLogin(ctx context.Context, c *operation.Call, r *admi
 		return none, redactedURLError("login.server_url", r.IfMatch, old.Revision)
 	}
 	if origin := (&record.Login{Origins: l.Origins}).Unpinned(&record.Upstream{URL: address}); origin != "" && (!idJAG || address != "") {
-		return none, fault.New(fault.Invalid, "invalid login.origins: must include the origin of login.server_url, %s", origin)
+		return none, fault.InvalidField("login.origins", "must include the origin of login.server_url, %s", origin)
 	}
 	if err := checkSecureOrigins(l.Origins); err != nil {
 		return none, err
@@ -148,7 +153,7 @@ func (h *Handlers) discoverLogin(ctx context.Context, c *operation.Call, r *admi
 		return none, redactedURLError("token_url", r.IfMatch, old.Revision)
 	}
 	if idJAG && tokenURL != "" && tokenURL != old.TokenURL { // a client can return the stored value
-		return none, fault.New(fault.Invalid, "invalid token_url: kind exchange does not take one").WithHint("to choose the authorization server, set login.issuer")
+		return none, fault.InvalidField("token_url", "kind exchange does not take one").WithHint("to choose the authorization server, set login.issuer")
 	} else if idJAG {
 		tokenURL = ""
 	}
@@ -186,11 +191,11 @@ func checkSecureOrigins(origins []string) error {
 func (h *Handlers) checkAccounts(ctx context.Context, caller *operation.Call, u *record.Upstream) error {
 	for _, name := range u.ForwardHeaders {
 		if err := upstream.ValidForwardHeader(name); err != nil {
-			return fault.New(fault.Invalid, "invalid forward_headers: %v", err)
+			return fault.InvalidField("forward_headers", "%v", err)
 		}
 	}
 	if err := upstream.ValidHeader(u.IdentityHeader); err != nil {
-		return fault.New(fault.Invalid, "invalid identity_header: %v", err)
+		return fault.InvalidField("identity_header", "%v", err)
 	}
 	if u.Credential+u.HeaderCredential == "" || u.Validate() != nil { // the state machine reports those errors
 		return nil
@@ -213,14 +218,14 @@ func (h *Handlers) checkAccounts(ctx context.Context, caller *operation.Call, u 
 	case err != nil:
 		return err
 	case c.NeedsREST() && u.Transport != record.TransportREST && !u.Disabled:
-		return fault.New(fault.Invalid, "invalid credential: %s has a query key or explicit OAuth endpoints, which require transport rest", c.Name).
+		return fault.InvalidField("credential", "%s has a query key or explicit OAuth endpoints, which require transport rest", c.Name).
 			WithHint("give an MCP server a key in a header, or a login whose provider publishes metadata")
 	case u.Transport == record.TransportStdio && u.Package == nil && c.Kind != record.CredentialKey: // see variableCredentials
-		return fault.New(fault.Invalid, "invalid credential: a stdio server takes only personal API keys").WithHint("use --personal-key")
+		return fault.InvalidField("credential", "a stdio server takes only personal API keys").WithHint("use --personal-key")
 	case c.Name != "" && hasHeader(record.HeaderNames(c.SentIn()), u.IdentityHeader):
-		return fault.New(fault.Invalid, "invalid identity_header: credential %s is sent in the header %s", c.Name, u.IdentityHeader).WithHint("use another header, such as X-Mcpraft-Identity")
+		return fault.InvalidField("identity_header", "credential %s is sent in the header %s", c.Name, u.IdentityHeader).WithHint("use another header, such as X-Mcpraft-Identity")
 	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.SentIn()), forwarded):
-		return fault.New(fault.Invalid, "invalid forward_headers: credential %s is sent in one of these headers", c.Name).WithHint("do not forward %s", c.Header)
+		return fault.InvalidField("forward_headers", "credential %s is sent in one of these headers", c.Name).WithHint("do not forward %s", c.Header)
 	case !c.HasConnections():
 		return nil
 	}

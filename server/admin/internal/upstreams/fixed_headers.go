@@ -63,7 +63,7 @@ func (h *Handlers) openLines(ctx context.Context, c *operation.Call, kind, field
 	case err != nil:
 		return none, err
 	case stored.Kind != kind:
-		return none, fault.New(fault.Invalid, "invalid %s: there is no credential %.80q of kind %s", field, name, kind).WithHint("to list the credentials, run: mcpraft credentials ls")
+		return none, fault.InvalidField(field, "there is no credential %.80q of kind %s", name, kind).WithHint("to list the credentials, run: mcpraft credentials ls")
 	}
 	values, err := h.Keys.Open(record.PurposeCredential, []byte(stored.Name), stored.Secret)
 	return credential.Header{Name: lineNames(stored.Header, stored.Variables), Value: string(values)}, err
@@ -76,7 +76,7 @@ func (h *Handlers) keepValues(ctx context.Context, c *operation.Call, r *adminap
 		return nil
 	}
 	if r.Kind != record.CredentialHeader && r.Kind != record.CredentialVariables || len(r.KeepFrom) > maxKeepFrom {
-		return fault.New(fault.Invalid, "invalid keep_from: must have at most %d names, and requires kind header or variables", maxKeepFrom)
+		return fault.InvalidField("keep_from", "must have at most %d names, and requires kind header or variables", maxKeepFrom)
 	}
 	var storedNames, storedValues, values []string
 	for _, from := range r.KeepFrom {
@@ -98,7 +98,7 @@ func (h *Handlers) keepValues(ctx context.Context, c *operation.Call, r *adminap
 	for _, name := range names[min(len(values), len(names)):] {
 		i := slices.IndexFunc(storedNames, func(stored string) bool { return same(stored, name) })
 		if i < 0 {
-			return fault.New(fault.Invalid, "invalid keep_from: none of its credentials has the %s %.80q", noun, name).WithHint("add the value of that %s to the secret", noun)
+			return fault.InvalidField("keep_from", "none of its credentials has the %s %.80q", noun, name).WithHint("add the value of that %s to the secret", noun)
 		}
 		values = append(values, storedValues[i])
 	}

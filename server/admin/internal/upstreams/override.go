@@ -82,11 +82,13 @@ func checkFixedArgument(tools []*catalog.Item, name string, value record.JSONTex
 		}
 	}
 	return fault.New(fault.Invalid, "cannot fix the argument %.80q: %s", name, reason).
+		AtField("set").
 		WithHint("correct --set (in a document or the API: set); to see the arguments, run: mcpraft tools show %s", example.Public)
 }
 
 func errNoTools(alias, pattern string) error {
 	return fault.New(fault.Invalid, "cannot override %.80q: it selects no tool of %s", pattern, alias).
+		AtField("tools").
 		WithHint("to list the tools, run: mcpraft tools ls %s --all; a document names them without the prefix %[1]s__", alias)
 }
 
@@ -165,11 +167,15 @@ func ruleOf(snapshot *catalog.Snapshot, r *adminapi.OverrideToolsSpec) (alias st
 		case i == 0 && err != nil:
 			return "", rule, err
 		case i == 0 && (p.What != record.PatternTool || !p.OneServer()):
-			return "", rule, fault.New(fault.Invalid, "invalid pattern %.80q: must select tools of one server", text).WithHint("start it with the server's name, as in crm__*")
+			return "", rule, fault.New(fault.Invalid, "invalid pattern %.80q: must select tools of one server", text).
+				AtField("tools").
+				WithHint("start it with the server's name, as in crm__*")
 		case i == 0:
 			alias = p.Server
 		case err != nil || p.What != record.PatternTool || p.Server != alias:
-			return "", rule, fault.New(fault.Invalid, "invalid exception %.80q: must select tools of %s", text, alias).WithHint("write --except %s__NAME (in the API: except)", alias)
+			return "", rule, fault.New(fault.Invalid, "invalid exception %.80q: must select tools of %s", text, alias).
+				AtField("except").
+				WithHint("write --except %s__NAME (in the API: except)", alias)
 		}
 		if i > 0 || p.One() { // a restricting pattern also matches the listed names
 			p = snapshot.ByOwnNames(p)

@@ -65,6 +65,7 @@ func (s *upstreamSave) planVariables() error {
 	if s.next.Package == "" {
 		if len(given)+len(s.given.RemoveVariables) > 0 {
 			return fault.InvalidField(variablesPath, "only a package receives variables").
+				WithStep(fault.StepConfigure).
 				WithHint("give a server with a URL headers, or set the variables of a command in the nodes' configuration")
 		}
 		return nil

@@ -3,6 +3,7 @@ package upstreams
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -57,6 +58,8 @@ func selectRunner(ctx context.Context, c *operation.Call, r *adminapi.PutUpstrea
 		r.Command = slices.Min(allowing)
 	case r.Command == "" || !r.Disabled:
 		return fault.New(fault.Unsupported, "no runner allows %s%s", name.Unversioned(), strings.TrimSuffix(" under the name "+r.Command, " under the name ")).
+			WithReason(fault.ReasonNoRunner).
+			WithStep(fault.StepAddCommand).
 			WithHint("an operator must add it to upstreams.commands.%s.packages in the nodes' configuration", cmp.Or(r.Command, "packages")).
 			WithDetail(adminapi.DetailPackage, name.String())
 	}
@@ -74,7 +77,7 @@ func checkPackage(u *record.Upstream, resolves bool) error {
 		return nil
 	}
 	if name := p.Source.Parsed(); !resolves && name.Name != "" && !name.IsExact() {
-		return fault.New(fault.Invalid, "invalid package %s: must have an exact version in a document, and while the upstream is disabled", name).
+		return fault.InvalidValue("package", "%s: must have an exact version in a document, and while the upstream is disabled", name).
 			WithHint("write %s:%s@VERSION", name.Registry, name.Name)
 	}
 	const sealed = "store it in a credential of kind variables, as upstreams add --env NAME does, and write ${NAME}"
@@ -85,13 +88,13 @@ func checkPackage(u *record.Upstream, resolves bool) error {
 			pair[0] = p.Args[i-1]
 		}
 		if redact.Value(pair); literal(arg) && pair[1] != arg || literalSecret.MatchString(arg) {
-			return fault.New(fault.Invalid, "invalid args[%d]: must not contain a secret", i).WithHint(sealed)
+			return fault.InvalidField(fmt.Sprintf("args[%d]", i), "must not contain a secret").WithHint(sealed)
 		}
 	}
 	shown := redact.Metadata(p.Env)
 	for _, name := range slices.Sorted(maps.Keys(p.Env)) {
 		if value := p.Env[name]; value != "" && literal(value) && shown[name] != value || literalSecret.MatchString(value) {
-			return fault.New(fault.Invalid, "invalid env.%.128s: must not contain a secret", name).WithHint(sealed)
+			return fault.InvalidField(fmt.Sprintf("env.%.128s", name), "must not contain a secret").WithHint(sealed)
 		}
 	}
 	return nil
@@ -114,7 +117,7 @@ func variableCredentials(view *fsm.View, u *record.Upstream) (list []record.Cred
 		case !personal && c.Kind == record.CredentialVariables:
 			list, known = append(list, c), append(known, c.Variables...)
 		default:
-			return nil, fault.New(fault.Invalid, "invalid credential: %s has kind %s", c.Name, c.Kind).
+			return nil, fault.InvalidField("credential", "%s has kind %s", c.Name, c.Kind).
 				WithHint("a package takes variables in credential; with personal_env, it takes personal keys there, and variables in header_credential")
 		}
 	}
@@ -122,6 +125,7 @@ func variableCredentials(view *fsm.View, u *record.Upstream) (list []record.Cred
 		process.Expand(text, func(name string) string {
 			if !slices.Contains(known, name) {
 				err = fault.New(fault.Invalid, "invalid reference ${%.128s}: the upstream's credential has no such variable", name).
+					AtField("args").
 					WithHint("add it with --env %.128s, or write $${ for a literal ${", name)
 			}
 			return ""
@@ -143,6 +147,7 @@ func checkRunner(d *objects.Delegate, runner string) error {
 		}
 		if r := m.Runner(runner); r != nil && !r.ScopesSignals {
 			return fault.New(fault.Forbidden, "permission denied: only a full administrator can use the runner %s, because its packages could signal node %s", runner, m.Node).
+				WithStep(fault.StepConfigure).
 				WithHint("an operator must set upstreams.commands.%s.sandbox.require_signal_scoping on every node", runner)
 		}
 	}

@@ -153,7 +153,7 @@ func (h *Handlers) upstreamLog(ctx context.Context, c *operation.Call, r *admina
 	case lines == 0:
 		lines = defaultLogLines
 	case lines > upstream.MaxLogLines:
-		return none, adminapi.Info{}, fault.New(fault.Invalid, "invalid lines %d: must be at most %d", r.Lines, upstream.MaxLogLines)
+		return none, adminapi.Info{}, fault.InvalidValue("lines", "%d: must be at most %d", r.Lines, upstream.MaxLogLines)
 	}
 	view, info, err := c.View(ctx, r.ReadOptions, adminapi.Linearizable)
 	if err != nil {

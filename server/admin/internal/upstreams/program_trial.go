@@ -186,7 +186,7 @@ func placeTrial(view *fsm.View, trial *packages.Trial, old *record.Upstream) err
 		}
 	}
 	if len(able) == 0 {
-		return cmp.Or(need.SandboxError(unfit, false), fault.New(fault.Unsupported, "no node has the command %q", u.Command))
+		return cmp.Or(need.SandboxError(unfit, false), fault.New(fault.Unsupported, "no node has the command %q", u.Command).WithReason(fault.ReasonNoCommand))
 	}
 	rank := func(m *record.Member) string {
 		sum := sha256.Sum256([]byte(u.Alias + " " + m.Node))

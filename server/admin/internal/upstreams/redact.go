@@ -145,6 +145,6 @@ func redactedURLError(field string, ifMatch, revision uint64) error {
 		return fault.New(fault.Precondition, "cannot replace the record: it is at revision %d, not %d", revision, ifMatch).
 			WithHint("read the record again")
 	}
-	return fault.New(fault.Invalid, "invalid %s: must be complete, or exactly as listed: a redacted key is kept only if the URL is unchanged", field).
+	return fault.InvalidField(field, "must be complete, or exactly as listed: a redacted key is kept only if the URL is unchanged").
 		WithHint("give the whole URL, with the key in place of %s and without #redacted", redact.Mask)
 }

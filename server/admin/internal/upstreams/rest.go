@@ -48,7 +48,7 @@ func operationError(index int, err error) error {
 	if e, ok := errors.AsType[*strictjson.Error](err); ok {
 		field, problem = field+strings.ReplaceAll(e.Path, "/", "."), e.Problem
 	}
-	return fault.New(fault.Invalid, "invalid %s: %s", field, problem)
+	return fault.InvalidField(field, "%s", problem)
 }
 
 // storedOperations returns the operations of u in their API form.

@@ -74,7 +74,7 @@ func (h *Handlers) sourceEntry(ctx context.Context, c *operation.Call, r *admina
 		return none, info, fault.New(fault.Invalid, "invalid entry name %.80q: must be a full name, such as com.example/tracker", r.Name).
 			WithHint("to find the name, run: mcpraft search WORD")
 	case version != sources.Latest && !record.IsEntryVersion(version):
-		return none, info, fault.New(fault.Invalid, "invalid version %.80q: must be an exact version, such as 1.4.2", version)
+		return none, info, fault.InvalidValue("version", "%.80q: must be an exact version, such as 1.4.2", version)
 	}
 	enabled, info, err := h.enabledSources(ctx, c, r.ReadOptions)
 	if err != nil {

@@ -2,7 +2,6 @@ package upstreams
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -18,9 +17,10 @@ func statusOf(u *adminapi.Upstream) adminapi.UpstreamStatus {
 		s.Level, s.Reason = adminapi.ProblemNotice, u.StartingNow()
 	case len(u.Attention) > 0:
 		p := u.Attention[0] // the most severe
-		s.Level, s.Reason = p.Level, "it "+strings.TrimPrefix(p.Text, "upstream "+u.Alias+" ")
-		if state, reason, ok := strings.Cut(s.Reason, ": "); ok && len(strings.Fields(state)) <= len(strings.Fields("it needs a login")) {
-			s.Reason = reason
+		s.Level = p.Level
+		s.Reason = p.Detail
+		if p.Kind == adminapi.ProblemUpstreamOverride { // no state describes it
+			s.Reason = "it " + p.State + ": " + p.Detail
 		}
 		if s.State == adminapi.UpstreamListed || s.State == adminapi.UpstreamInClients {
 			s.State = cmp.Or(stateOfProblem[p.Kind], adminapi.UpstreamDegraded)

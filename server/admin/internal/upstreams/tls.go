@@ -23,12 +23,12 @@ func serverCA(text string) (string, error) {
 	var certificates []byte
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil || block.Type != "CERTIFICATE" {
-			return "", fault.New(fault.Invalid, "invalid server_ca: must contain only valid certificates, and no private key")
+			return "", fault.InvalidField("server_ca", "must contain only valid certificates, and no private key")
 		}
 		certificates = append(certificates, pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes})...)
 	}
 	if text != "" && certificates == nil {
-		return "", fault.New(fault.Invalid, "invalid server_ca: must contain a certificate in PEM format")
+		return "", fault.InvalidField("server_ca", "must contain a certificate in PEM format")
 	}
 	return string(certificates), nil
 }
@@ -36,7 +36,7 @@ func serverCA(text string) (string, error) {
 // validKeyPair checks the secret of a credential of kind certificate.
 func validKeyPair(secret string) error {
 	if _, err := tls.X509KeyPair([]byte(secret), []byte(secret)); err != nil {
-		return fault.New(fault.Invalid, "invalid secret: must be a certificate and its private key in PEM format: %s", strings.TrimPrefix(err.Error(), "tls: "))
+		return fault.InvalidField("secret", "must be a certificate and its private key in PEM format: %s", strings.TrimPrefix(err.Error(), "tls: "))
 	}
 	return nil
 }
@@ -73,17 +73,17 @@ func checkCredentialKinds(ctx context.Context, c *operation.Call, r *adminapi.Pu
 	}
 	defer view.Close()
 	if c, err := view.Credential(0, r.Credential); err == nil && c.Kind == record.CredentialCertificate {
-		return fault.New(fault.Invalid, "invalid credential: %s is a client certificate", c.Name).
+		return fault.InvalidField("credential", "%s is a client certificate", c.Name).
 			WithHint("use --client-credential %s (in the API: client_credential)", c.Name)
 	} else if c.Kind == record.CredentialVariables && r.URL != "" {
-		return fault.New(fault.Invalid, "invalid credential: %s has variables, which only a package can use", c.Name).WithHint("for a URL, use --header")
+		return fault.InvalidField("credential", "%s has variables, which only a package can use", c.Name).WithHint("for a URL, use --header")
 	}
 	if c, err := view.Credential(0, r.ClientCredential); err == nil && c.Kind != record.CredentialCertificate {
-		return fault.New(fault.Invalid, "invalid client_credential: %s is not a client certificate", c.Name).
+		return fault.InvalidField("client_credential", "%s is not a client certificate", c.Name).
 			WithHint("use --credential %s (in the API: credential)", c.Name)
 	}
 	if c, err := view.Credential(0, r.HeaderCredential); err == nil && c.Kind != record.CredentialHeader && !r.Disabled && r.Package == "" {
-		return fault.New(fault.Invalid, "invalid header_credential: %s has kind %s, not header", c.Name, c.Kind).
+		return fault.InvalidField("header_credential", "%s has kind %s, not header", c.Name, c.Kind).
 			WithHint("pass the headers with --header, or store them with: mcpraft credentials add NAME --header HEADER --value-file FILE")
 	}
 	return nil

@@ -107,9 +107,9 @@ func checkTrialSecret(r *adminapi.TestUpstreamRequest) error {
 	case r.Header+r.Secret == "":
 		return nil
 	case r.Credential+r.SecretRef != "":
-		return fault.New(fault.Invalid, "invalid secret: must not be combined with credential or secret_ref")
+		return fault.InvalidField("secret", "must not be combined with credential or secret_ref")
 	case sent(r.IdentityHeader), slices.ContainsFunc(r.ForwardHeaders, sent):
-		return fault.New(fault.Invalid, "invalid header: must differ from identity_header and forward_headers")
+		return fault.InvalidField("header", "must differ from identity_header and forward_headers")
 	}
 	return validSecret(&adminapi.PutCredentialRequest{Header: r.Header, Secret: r.Secret})
 }

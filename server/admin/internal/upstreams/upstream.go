@@ -137,9 +137,9 @@ func pinnedVersion(r *adminapi.PutUpstreamRequest) (string, error) {
 	case version == "" || version == "auto":
 		return "", nil
 	case !version.Known():
-		return "", fault.New(fault.Invalid, "invalid protocol_version %.40q: must be auto or one of %s", version, mcp.Versions())
+		return "", fault.InvalidValue("protocol_version", "%.40q: must be auto or one of %s", version, mcp.Versions())
 	case version.Modern() && r.Transport == record.TransportSSE:
-		return "", fault.New(fault.Invalid, "invalid protocol_version %s: must be auto or one of %s with transport sse", version, mcp.LegacyVersions())
+		return "", fault.InvalidValue("protocol_version", "%s: must be auto or one of %s with transport sse", version, mcp.LegacyVersions())
 	}
 	return r.ProtocolVersion, nil
 }
@@ -184,9 +184,12 @@ func runnable(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamReq
 	case len(nodes) == 0:
 		known = slices.DeleteFunc(known, func(name string) bool { return !c.AllowedAny(operation.UpstreamNamed(name), adminapi.OpPutUpstream) })
 		return fault.New(fault.Unsupported, "no node has the command %q%s", r.Command, knownCommandsHint(known, c.IsAdmin())).
+			WithReason(fault.ReasonNoCommand).
+			WithStep(fault.StepAddCommand).
 			WithHint("add it to upstreams.commands in the configuration of each node that should run it")
 	case len(nodes) == 1 && moves:
 		return fault.New(fault.Unsupported, "recovery %s requires two nodes with the command %q, but only node %s has it", r.Recovery, r.Command, nodes[0]).
+			WithStep(fault.StepAddCommand).
 			WithHint("add it to upstreams.commands in the configuration of another node, or use recovery restart")
 	default:
 		return nil
