@@ -65,7 +65,6 @@ func (e *Error) Unwrap() error {
 	if count == 1 {
 		f = fault.New(fault.Invalid, "the configuration has an error")
 	}
-	f.WithStep(fault.StepConfigure)
 	for _, p := range e.Problems {
 		place := p.Origin.String()
 		if before := f.Details[place]; before != "" {

@@ -2,6 +2,7 @@ package scripttest
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -123,7 +124,7 @@ func (f *fakeCluster) changeAccess(r *http.Request) (any, error) {
 		}
 		if !strings.Contains(g.Subject, ":") && g.Subject != "anyone" {
 			f.access = was
-			return nil, fault.New(fault.Invalid, "grants[%d].subject: %q is nobody", i, g.Subject)
+			return nil, fault.At(fmt.Sprintf("grants[%d].subject", i), fault.New(fault.Invalid, "%q is nobody", g.Subject))
 		}
 		f.access.Grants = append(f.access.Grants, adminapi.Grant{GrantSpec: g, By: adminapi.Principal{Issuer: "mcpraft", Subject: "ci"}, At: fakeTime})
 		note("grant of "+g.Role+" to "+g.Subject, nil, g)
@@ -156,6 +157,7 @@ func (f *fakeCluster) changeAccess(r *http.Request) (any, error) {
 		if len(access.Holders(f.access, name)) > 0 {
 			f.access = was
 			return nil, fault.New(fault.Conflict, "the role %s is held by somebody", name).
+				WithReason(fault.ReasonInUse).
 				WithHint("take it from them in the same change: mcpraft auth roles rm %s --revoke", name)
 		}
 		i := access.RoleAt(f.access, name)

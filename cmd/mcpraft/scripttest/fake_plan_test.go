@@ -2,6 +2,7 @@ package scripttest
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -20,7 +21,7 @@ func planImport(r *http.Request) (any, error) {
 		case !spec.DryRun || strings.Trim(d.Secret, "x \n") != "":
 			return nil, fault.New(fault.Invalid, "the request writes or has a secret")
 		case d.Name == "denied":
-			return nil, fault.New(fault.Forbidden, "documents[%d]: upstream denied: permission denied", i)
+			return nil, fault.At(fmt.Sprintf("documents[%d]: upstream denied", i), fault.New(fault.Forbidden, "permission denied"))
 		}
 	}
 	return adminapi.Plan{}, nil

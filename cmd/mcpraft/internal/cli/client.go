@@ -134,7 +134,7 @@ func (t Target) Explain(err error) error {
 		e.Hint = "a majority of voters must be running and able to reach each other; check them with mcpraft status"
 	case e.Kind == fault.Stale && e.Details["code"] == "" && e.Details["clock"] == "":
 		e.Hint = "use --consistency any to accept stale data, or check the cluster with mcpraft status"
-	case e.Kind == fault.OutcomeUnknown && strings.Contains(e.Hint, "Idempotency-Key"):
+	case fault.StepOf(e) == fault.StepRepeatRequest:
 		e.Hint = "check whether the change was applied before you retry"
 	case nobody && t.Data != "" && t.Context == LaptopContext:
 		e.Hint = "to start the node, run: mcpraft setup"

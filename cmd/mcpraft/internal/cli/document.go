@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -102,23 +103,29 @@ func (d *Document) CheckNames(stored map[string]bool) error {
 	return nil
 }
 
-// itemPathPattern matches the path of an invalid item in a cluster error. Paths that start with
-// "remove." do not occur in the file.
-var itemPathPattern = regexp.MustCompile(`\b(remove\.)?[a-z]+\[\d+\]`)
-
-// Refused adds the file's line numbers to the item paths in a cluster error.
+// Refused adds the file's name and line numbers to a cluster error about items of the file.
 func (d *Document) Refused(err error) error {
 	e, ok := errors.AsType[*fault.Error](err)
-	if !ok || !itemPathPattern.MatchString(e.Message) {
+	if !ok {
 		return err
 	}
-	e.Message = d.Path + ": " + itemPathPattern.ReplaceAllStringFunc(e.Message, func(item string) string {
-		for n := range d.root.All() {
-			if n.Path == item {
-				return fmt.Sprintf("%s (line %d)", item, n.Line)
-			}
+	var lists []string
+	for _, field := range e.Fields() {
+		if list, _, isItem := strings.Cut(field.Path, "["); isItem {
+			lists = append(lists, list)
 		}
-		return item
-	})
+	}
+	if len(lists) == 0 {
+		return err
+	}
+	// A problem can also refer to another item of its list.
+	for n := range d.root.All() {
+		list, rest, _ := strings.Cut(n.Path, "[")
+		isItem := strings.HasSuffix(rest, "]") && !strings.Contains(rest, "[")
+		if isItem && slices.Contains(lists, list) {
+			e.Message = strings.ReplaceAll(e.Message, n.Path, fmt.Sprintf("%s (line %d)", n.Path, n.Line))
+		}
+	}
+	e.Message = d.Path + ": " + e.Message
 	return err
 }

@@ -6,14 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 )
@@ -70,77 +67,59 @@ func (a *App) InitDirectory() (dir string, ok bool) {
 // InstallBundles is the step that follows each run of mcpraft init.
 const InstallBundles = "install the bundles as it prints"
 
-// An initStep replaces advice that changes a node's files. In steps, %[1]s is the directory.
+// An initStep describes, for a cluster from init, a step that changes a node's files.
 type initStep struct {
-	advice *regexp.Regexp
-	steps  string
+	step fault.Step
+	text string // %[1]s is the directory
 }
 
-// initSteps returns the replacements, most specific first. They match text, because most advice
-// comes from nodes, which can run any release and do not know where their files come from.
-var initSteps = sync.OnceValue(func() []initStep {
-	const change = `\b(set|add|raise|reduce|increase|change|correct|check|list|needs|configure|enable|remove|put|update|install)\b[^;]*`
-	var keys []string
-	for section := range reflect.TypeFor[config.Config]().Fields() {
-		if section.Type.Kind() == reflect.Struct {
-			for key := range section.Type.Fields() {
-				keys = append(keys, section.Tag.Get("yaml")+`\.`+key.Tag.Get("yaml"))
-			}
-		}
-	}
-	return []initStep{
-		{regexp.MustCompile(`cluster cert init|` + change + `CA file of every node`), "run mcpraft init %[1]s with --replace-ca start, switch and finish, and each time"},
-		{regexp.MustCompile(`cluster cert issue`), "run mcpraft init %[1]s --renew, and"},
-		{regexp.MustCompile(change + `auth\.bootstrap_token_file`), "run mcpraft init %[1]s --replace-token, and"},
-		{regexp.MustCompile(`keys generate /etc/mcpraft/keys --add`), "run mcpraft keys generate %[1]s/secrets/keys --add and mcpraft init %[1]s, and"},
-		{regexp.MustCompile(`no node has the command|add it to upstreams\.commands`), "run mcpraft init %[1]s --command NAME -- PROGRAM, and"},
-		{
-			regexp.MustCompile(`then,? run:? mcpraft config reload|` + change + `\b(` + strings.Join(keys, "|") + `|node('s|s') configuration|configuration of (each|every|another)|on (each|every) node)\b`),
-			"merge the change into %[1]s/" + SharedFile + " or %[1]s/secrets, run mcpraft init %[1]s, and",
-		},
-	}
-})
+// initSteps lists the most specific step first.
+var initSteps = []initStep{
+	{fault.StepReplaceCA, "run mcpraft init %[1]s with --replace-ca start, switch and finish, and each time"},
+	{fault.StepRenewCertificate, "run mcpraft init %[1]s --renew, and"},
+	{fault.StepReplaceToken, "run mcpraft init %[1]s --replace-token, and"},
+	{fault.StepAddRootKey, "run mcpraft keys generate %[1]s/secrets/keys --add and mcpraft init %[1]s, and"},
+	{fault.StepAddCommand, "run mcpraft init %[1]s --command NAME -- PROGRAM, and"},
+	{fault.StepConfigure, "merge the change into %[1]s/" + SharedFile + " or %[1]s/secrets, run mcpraft init %[1]s, and"},
+}
 
-// initAdvice returns the steps for a cluster from init if text advises changing a node's files.
-func (a *App) initAdvice(text string) string {
+// initAdvice describes the most specific of steps for a cluster from init. It returns "" for another
+// cluster, or if no step changes a node's files.
+func (a *App) initAdvice(steps ...fault.Step) string {
 	dir, ok := a.InitDirectory()
 	if !ok {
 		return ""
 	}
-	for _, step := range initSteps() {
-		for line := range strings.Lines(text) {
-			if !strings.Contains(line, "mcpraft init") && step.advice.MatchString(line) {
-				return "this cluster is from mcpraft init, so instead of changing a node's files, " + fmt.Sprintf(step.steps, dir) + " " + InstallBundles
-			}
+	for _, known := range initSteps {
+		if slices.Contains(steps, known.step) {
+			return "this cluster is from mcpraft init, so instead of changing a node's files, " + fmt.Sprintf(known.text, dir) + " " + InstallBundles
 		}
 	}
 	return ""
 }
 
-// NoteInitAdvice prints the initAdvice for text, at most once for a command. The text must be
-// mcpraft's own: an upstream must not be able to make the CLI recommend a change.
-func (a *App) NoteInitAdvice(text string) {
-	if advice := a.initAdvice(text); advice != "" && !a.fromInit.advised.Swap(true) {
+// NoteInitAdvice prints the initAdvice for steps, at most once for a command.
+func (a *App) NoteInitAdvice(steps ...fault.Step) {
+	if advice := a.initAdvice(steps...); advice != "" && !a.fromInit.advised.Swap(true) {
 		a.Note("%s", advice)
 	}
 }
 
-// Advise is like Note, for mcpraft's own advice. It adds any steps for a cluster from init.
+// Advise is like Note, for advice to change the configuration of the nodes. It adds the steps for a
+// cluster from init.
 func (a *App) Advise(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
 	a.Note(format, args...)
-	a.NoteInitAdvice(text)
+	a.NoteInitAdvice(fault.StepConfigure)
 }
 
-// Advise is like Line, for mcpraft's own advice. Show adds any steps for a cluster from init.
+// Advise is like Line, for advice to change the configuration of the nodes. Show adds the steps for a
+// cluster from init.
 func (p *Page) Advise(format string, args ...any) {
-	p.MarkAdvice(fmt.Sprintf(format, args...))
+	p.MarkStep(fault.StepConfigure)
 	p.Line(format, args...)
 }
 
-// MarkAdvice is like Advise, but prints nothing. It ignores the text after a mention of an upstream,
-// which can quote that upstream.
-func (p *Page) MarkAdvice(text string) {
-	own, _, _ := strings.Cut(text, "upstream ")
-	p.advice = append(p.advice, own)
+// MarkStep records that the page advises step, which can be empty.
+func (p *Page) MarkStep(step fault.Step) {
+	p.steps = append(p.steps, step)
 }

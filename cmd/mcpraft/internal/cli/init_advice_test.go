@@ -26,27 +26,23 @@ func TestAdviceToChangeANodesFilesGetsTheStepsOfInit(t *testing.T) {
 			_ = a.fromInit.checkConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{{DNSNames: []string{"prod" + SharedNameSuffix}}}})
 		},
 	}
-	for advice, want := range map[string]string{
-		"set auth.sign_in on every node":                                                    "merge the change",
-		"a private address also needs upstreams.allow_private":                              "merge the change",
-		"raise memory_limit in upstreams.commands":                                          "merge the change",
-		"add its file to the configuration of every node":                                   "merge the change",
-		"add these lines to the nodes' configuration":                                       "merge the change",
-		"make the files agree; then run: mcpraft config reload":                             "merge the change",
-		"add it to upstreams.commands in the configuration of each node that should run it": "--command NAME",
-		"to replace the token, change the file in auth.bootstrap_token_file on every node":  "--replace-token",
-		"issue a new certificate with `mcpraft cluster cert issue n1 --replace`":            "--renew",
-		"create a new CA with `mcpraft cluster cert init`":                                  "--replace-ca",
-		"renew it with `mcpraft init DIRECTORY --renew` or `mcpraft cluster cert issue`":    "",
-		"to get access, run: mcpraft auth roles set ops --permissions upstreams.put":        "",
-		"n1: reloaded log.level":                                                            "",
-		"the user was blocked on every node":                                                "",
+	for step, want := range map[fault.Step]string{
+		fault.StepConfigure:        "merge the change",
+		fault.StepAddCommand:       "--command NAME",
+		fault.StepAddRootKey:       "secrets/keys --add",
+		fault.StepReplaceToken:     "--replace-token",
+		fault.StepRenewCertificate: "--renew",
+		fault.StepReplaceCA:        "--replace-ca",
+		fault.StepRepeatRequest:    "",
+		"":                         "",
 	} {
 		for name, learn := range evidence {
 			for _, output := range []func(*App){
-				func(a *App) { a.Fail(fault.New(fault.Invalid, "failed").WithHint("%s", advice)) },
-				func(a *App) { a.Advise("%s", advice); a.Advise("%s", advice) },
-				func(a *App) { _ = a.Show(nil, func(p *Page) { p.Advise("%s", advice) }) },
+				func(a *App) {
+					a.Fail(fault.New(fault.Invalid, "failed").WithStep(step).WithHint("set auth.sign_in on every node"))
+				},
+				func(a *App) { a.NoteInitAdvice(step); a.NoteInitAdvice(step) },
+				func(a *App) { _ = a.Show(nil, func(p *Page) { p.MarkStep(step) }) },
 			} {
 				var out bytes.Buffer
 				a := &App{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }, Flags: GlobalFlags{Output: FormatTable}}

@@ -18,7 +18,7 @@ func TestAnUpstreamsTextGetsNoStepsOfInit(t *testing.T) {
 	_ = a.Show(nil, func(p *Page) {
 		p.Text(text)
 		p.Table([]string{"DESCRIPTION"}, [][]string{{text}})
-		p.Advise("upstream m is failing: first line\n%s", text)
+		p.Line("upstream m is failing: first line\n%s", text)
 	})
 	if strings.Contains(out.String(), "this cluster is from mcpraft init") {
 		t.Errorf("got:\n%s", &out)

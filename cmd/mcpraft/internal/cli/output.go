@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -55,7 +56,7 @@ func (a *App) Show(value any, human func(*Page)) error {
 		return err
 	}
 	var b bytes.Buffer
-	var advice []string
+	var steps []fault.Step
 	switch a.Flags.Output {
 	case FormatJSON, FormatYAML:
 		text, err := a.Encode(value)
@@ -71,7 +72,8 @@ func (a *App) Show(value any, human func(*Page)) error {
 		if human(p); p.err != nil {
 			return p.err
 		}
-		if advice = p.advice; p.CSV() {
+		steps = p.steps
+		if p.CSV() {
 			if p.sheet.found {
 				a.NotePage().Fields(p.sheet.fields...)
 			} else if len(p.sheet.fields) == 0 {
@@ -82,7 +84,7 @@ func (a *App) Show(value any, human func(*Page)) error {
 	}
 	_, err := a.Stdout.Write(b.Bytes())
 	if a.Flags.Output == FormatTable {
-		a.NoteInitAdvice(strings.Join(advice, "\n"))
+		a.NoteInitAdvice(steps...)
 	}
 	return err
 }
@@ -113,11 +115,16 @@ func (a *App) Fail(err error) {
 	}](err); ok {
 		report = "\n" + strings.TrimSuffix(r.Report(), "\n\n")
 	}
-	if e.Details[adminapi.DetailPackage] != "" {
+	hint, namesInit := a.runnerHint(e)
+	if namesInit {
 		e = new(*e)
-		e.Hint = a.PackageHint(e)
+		e.Hint = hint
 	}
-	if advice := a.initAdvice(e.Hint + report); advice != "" && !strings.Contains(e.Hint, "mcpraft init") {
+	step := fault.StepOf(e)
+	if _, ok := errors.AsType[*config.Error](err); ok { // its details are only locations
+		step = fault.StepConfigure
+	}
+	if advice := a.initAdvice(step); advice != "" && !namesInit {
 		e = new(*e)
 		e.Hint = strings.TrimPrefix(e.Hint+"; "+advice, "; ")
 	}
@@ -127,7 +134,7 @@ func (a *App) Fail(err error) {
 	}
 	p := &Page{W: a.Stderr, Color: a.Color(a.Stderr)}
 	p.Line("%s %s", p.Paint(Red, "error:"), EscapeLines(e.Message))
-	if output := e.Details[adminapi.DetailOutput]; output != "" { // after initAdvice, because the server wrote it
+	if output := e.Details[adminapi.DetailOutput]; output != "" {
 		report += "\n" + output + "\n"
 	}
 	if len(report) > 1 {
@@ -201,7 +208,7 @@ type Page struct {
 	issuers map[string]string // issuer URLs by name; if nil, URLs are shown in full
 	names   *nameCache        // nil shows only IDs
 	sheet   *sheet            // if not nil, receives the tables
-	advice  []string          // see Advise
+	steps   []fault.Step      // see MarkStep
 	err     error             // why the requested layout cannot be produced
 }
 

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -24,9 +23,21 @@ func (a *App) trialNotes() func(alias, progress string) {
 // PackageHint returns the hint of e. If no runner allows a package, and the cluster is from mcpraft init, it
 // returns the command that allows the package.
 func (a *App) PackageHint(e *fault.Error) string {
-	p, err := record.ParsePackage(e.Details[adminapi.DetailPackage])
-	if dir, ok := a.InitDirectory(); ok && err == nil && strings.HasPrefix(e.Message, "no runner allows") {
-		return fmt.Sprintf("run mcpraft init %s --packages %s, %s, and try again", dir, shell.Quote(p.Unversioned()), InstallBundles)
+	if hint, ok := a.runnerHint(e); ok {
+		return hint
 	}
 	return e.Hint
+}
+
+// runnerHint returns the command of init that allows the package that e rejects, if there is one.
+func (a *App) runnerHint(e *fault.Error) (hint string, ok bool) {
+	dir, fromInit := a.InitDirectory()
+	if !fromInit || fault.ReasonOf(e) != fault.ReasonNoRunner {
+		return "", false
+	}
+	name, err := record.ParsePackage(e.Details[adminapi.DetailPackage])
+	if err != nil {
+		return "", false
+	}
+	return fmt.Sprintf("run mcpraft init %s --packages %s, %s, and try again", dir, shell.Quote(name.Unversioned()), InstallBundles), true
 }

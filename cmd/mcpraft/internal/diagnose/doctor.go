@@ -30,7 +30,7 @@ type Finding struct {
 	Text   string `json:"text"`             // what was found
 	Advice string `json:"advice,omitempty"` // what to do about it
 
-	quotesUpstream bool
+	step fault.Step // names the action of Advice; may be empty
 }
 
 // An Section groups the findings for one part of a node.
@@ -52,6 +52,11 @@ func (e *Section) fail(advice, format string, args ...any) {
 	e.Findings = append(e.Findings, Finding{Level: LevelFail, Text: fmt.Sprintf(format, args...), Advice: advice})
 }
 
+// needs names the action that the latest finding advises.
+func (e *Section) needs(step fault.Step) {
+	e.Findings[len(e.Findings)-1].step = step
+}
+
 // access reports the cluster's access mode. It warns if the node's configuration says enforce and
 // the cluster does not: the configuration only applies to a new cluster.
 func (e *Section) access(mode string, configured record.AccessMode) {
@@ -66,14 +71,14 @@ func (e *Section) access(mode string, configured record.AccessMode) {
 func (e *Section) clientWarnings(warnings []string) {
 	for _, warning := range warnings {
 		text, advice, _ := strings.Cut(warning, "; ")
-		e.Findings = append(e.Findings, Finding{Level: LevelWarn, Text: text, Advice: advice, quotesUpstream: true})
+		e.Findings = append(e.Findings, Finding{Level: LevelWarn, Text: text, Advice: advice})
 	}
 }
 
 // problems adds the node's list of problems. Those that degrade the cluster get the level worst.
 func (e *Section) problems(s *adminapi.ClusterStatus, worst Level) {
 	for _, p := range s.Attention {
-		f := Finding{Level: LevelWarn, Text: p.Text, Advice: p.NextStep, quotesUpstream: p.Upstream != ""}
+		f := Finding{Level: LevelWarn, Text: p.Text, Advice: p.NextStep, step: fault.Step(p.Step)}
 		if p.Level == adminapi.ProblemFail {
 			f.Level = worst
 		}
@@ -87,11 +92,13 @@ func (e *Section) addErrors(err error) {
 	if mistakes, ok := errors.AsType[*config.Error](err); ok {
 		for _, p := range mistakes.Problems {
 			e.fail(p.Hint, "%s: %s", p.Origin, p.Message)
+			e.needs(fault.StepConfigure)
 		}
 		return
 	}
 	f := fault.As(err)
 	e.fail(f.Hint, "%s", err)
+	e.needs(fault.StepOf(f))
 }
 
 // A Report is the complete result of doctor.
@@ -119,10 +126,7 @@ func (d Report) Draw(p *cli.Page) {
 			if f.Advice != "" {
 				p.Line("       %s", f.Advice)
 			}
-			if f.Level != LevelOK && !f.quotesUpstream {
-				p.MarkAdvice(f.Text)
-				p.MarkAdvice(f.Advice)
-			}
+			p.MarkStep(f.step)
 		}
 	}
 }
@@ -143,6 +147,7 @@ func Node(ctx context.Context, a *cli.App, flags nodeconf.ConfigFlags, files []s
 	first.OK("node %s of cluster %s (%s)", c.Node.Name, c.Cluster.Name, source)
 	if c.Cluster.BootstrapExpect == 0 && len(c.Cluster.Join) == 0 {
 		first.warn("set cluster.join, or cluster.bootstrap_expect on the nodes of a new cluster, or run mcpraft cluster add on a member", "the node has no cluster to join or form")
+		first.needs(fault.StepConfigure)
 	}
 
 	data, running := checkDataDir(c.Node)

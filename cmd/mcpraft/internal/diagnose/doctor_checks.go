@@ -54,6 +54,7 @@ func checkDataDir(node config.Node) (e *Section, running bool) {
 		return e, false
 	case !info.IsDir():
 		e.fail("set node.data_dir to a directory", "%s is not a directory", dir)
+		e.needs(fault.StepConfigure)
 		return e, false
 	}
 	if info.Mode().Perm()&0o007 != 0 {
@@ -65,6 +66,7 @@ func checkDataDir(node config.Node) (e *Section, running bool) {
 	}
 	if err := raftnode.Unfinished(dir); err != nil {
 		e.fail(fault.As(err).Hint, "%s", err)
+		e.needs(fault.StepOf(err))
 		return e, false
 	}
 	pid, running := lockHolder(filepath.Join(dir, "LOCK"))
@@ -88,6 +90,7 @@ func checkParentDir(e *Section, dir string, laptop bool) {
 	}
 	if !writable(parent) {
 		e.fail("create it for the user that runs the node, or correct node.data_dir", "%s does not exist, and the current user cannot create it in %s", dir, parent)
+		e.needs(fault.StepConfigure)
 		return
 	}
 	e.OK("%s does not exist yet; the node will create it", dir)
@@ -152,6 +155,7 @@ func checkCertificates(loaded *config.Loaded) *Section {
 		e.OK("bootstrap token: %s", config.Fingerprint(file))
 	} else {
 		e.warn("set auth.bootstrap_token_file", "no bootstrap token is configured, so the admin API cannot be used")
+		e.needs(fault.StepReplaceToken)
 	}
 	if len(profiles) == 0 {
 		e.OK("no certificates are configured: the node runs alone on loopback")
@@ -171,6 +175,7 @@ func checkDataKeys(e *Section, c *config.Config) {
 	switch keys, err := raftnode.ReadDataKeys(c.Node.DataDir, roots.Ring()); {
 	case err != nil:
 		e.fail(fault.As(err).Hint, "%v", err)
+		e.needs(fault.StepOf(err))
 	case keys != nil:
 		e.OK("the root keys can decrypt the data directory")
 		previous, _ := fs.Glob(os.DirFS(c.Node.DataDir), "previous.*")
@@ -195,6 +200,7 @@ func checkPorts(c *config.Config) *Section {
 		listener, err := net.Listen("tcp", l.addr)
 		if err != nil {
 			e.fail("stop the process that uses the port, or correct "+l.key+".addr", "%s: %s", l.key, err)
+			e.needs(fault.StepConfigure)
 			continue
 		}
 		if err := listener.Close(); err != nil {
@@ -234,6 +240,7 @@ func checkPeers(ctx context.Context, a *cli.App, c *config.Config) *Section {
 	for i, addr := range others {
 		if problems[i] != nil {
 			e.warn("ignore this if that node is stopped; otherwise check its listen.peer.addr, DNS and firewalls", "%s: %s", addr, problems[i])
+			e.needs(fault.StepConfigure)
 			continue
 		}
 		e.OK("%s is reachable", addr)
@@ -242,6 +249,7 @@ func checkPeers(ctx context.Context, a *cli.App, c *config.Config) *Section {
 	case len(others) > 0:
 	case c.Cluster.BootstrapExpect == 1 && c.Listen.Peer.TLS != "":
 		e.warn("after other nodes have joined, list them in cluster.join so that this node can rejoin them", "cluster.join is empty: if this node loses its disk, it will bootstrap a second cluster")
+		e.needs(fault.StepConfigure)
 	default:
 		e.OK("cluster.join is empty")
 	}
@@ -366,6 +374,7 @@ func Cluster(a *cli.App, cmd *cobra.Command) *Section {
 	if err != nil {
 		f := fault.As(err)
 		e.fail(f.Hint, "%s", f.Message)
+		e.needs(fault.StepOf(f))
 		return e
 	}
 	for _, m := range view.Members {

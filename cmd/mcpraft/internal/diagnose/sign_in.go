@@ -64,8 +64,10 @@ func checkIssuer(ctx context.Context, e *Section, c *config.Config, i auth.Issue
 	switch {
 	case err != nil && signIn && fault.As(err).Details[oauth.DetailInconclusive] == "":
 		e.fail(adviceFor(err), "%s", fault.As(err).Error())
+		e.needs(fault.StepOf(err))
 	case err != nil: // only browsers depend on it, or it may work
 		e.warn(adviceFor(err), "%s", fault.As(err).Error())
+		e.needs(fault.StepOf(err))
 	default:
 		e.OK("issuer %s responds, and does not reject the client", i.Name)
 	}
@@ -74,6 +76,7 @@ func checkIssuer(ctx context.Context, e *Section, c *config.Config, i auth.Issue
 	}
 	for _, warning := range warnings {
 		e.warn(warning.Fix, "issuer %s: %s", i.Name, warning.Text)
+		e.needs(fault.StepConfigure)
 	}
 }
 

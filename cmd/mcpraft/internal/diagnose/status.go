@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -74,7 +75,7 @@ func (view ClusterView) Draw(p *cli.Page) {
 	p.Table([]string{"NODE", "ROLE", "VOTER", "STATE", "APPLIED", "LAG", "MSG/S", "ADMIN", "VERSION"}, rows)
 	p.Line("")
 	for _, notice := range view.Notices {
-		p.Advise("notice: %s", notice)
+		p.Line("notice: %s", notice)
 	}
 	for _, warning := range view.ClientWarnings {
 		p.Line("warning: %s", warning)
@@ -86,8 +87,10 @@ func (view ClusterView) Draw(p *cli.Page) {
 		for _, problem := range view.Attention {
 			if problem.Level == level {
 				found = true
-				if p.Advise("%s%s", prefix, problem.Text); problem.NextStep != "" {
-					p.Advise("%s%s", strings.Repeat(" ", len(prefix)), problem.NextStep)
+				p.MarkStep(fault.Step(problem.Step))
+				p.Line("%s%s", prefix, problem.Text)
+				if problem.NextStep != "" {
+					p.Line("%s%s", strings.Repeat(" ", len(prefix)), problem.NextStep)
 				}
 			}
 		}

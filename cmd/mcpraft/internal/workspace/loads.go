@@ -50,6 +50,7 @@ func (f File) CheckLoads(s clientfile.System, e clientfile.Named) *fault.Error {
 	if setting == "" && !lists.unsure {
 		setting, path = lists.setting, lists.path
 	}
+	var rule string
 	switch setting {
 	case "":
 		if lists.setting == "" && (f.Client.Name == "claude-code" || f.Client.Name == "gemini") {
@@ -59,10 +60,18 @@ func (f File) CheckLoads(s clientfile.System, e clientfile.Named) *fault.Error {
 	case vscodeAccess:
 		hint = `set it to "all"; with "registry", install a public listing from the portal instead`
 	case allowedServers:
-		hint = "add this rule to that list: " + ruleText(e.Entry)
+		rule = ruleText(e.Entry)
+		hint = "add this rule to that list: " + rule
 	}
-	return fault.New(fault.Precondition, "%s does not load an entry named %q, because of %s in %s", f.Client.Title, e.Name, setting, path).WithHint("%s", hint)
+	err := fault.New(fault.Precondition, "%s does not load an entry named %q, because of %s in %s", f.Client.Title, e.Name, setting, path)
+	if rule != "" {
+		err.WithDetail(DetailRule, rule)
+	}
+	return err.WithHint("%s", hint)
 }
+
+// DetailRule is the detail of an error from CheckLoads that holds the rule that would allow the entry.
+const DetailRule = "rule"
 
 // checkProject applies the settings of the current directory to e, in addition to files. The client can also
 // run elsewhere.

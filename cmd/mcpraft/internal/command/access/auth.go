@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -161,12 +160,10 @@ func changeOfRules(a *cli.App, cmd *cobra.Command, to adminapi.AccessChange) err
 	})
 }
 
-// position matches the prefix of an error message that locates the error in the request.
-var position = regexp.MustCompile(`^(remove\.)?(roles|grants|blocks)\[\d+\](\.[a-z]+)?(\[\d+\])?: `)
-
+// stripPosition removes the position of a rule in the request from the message of err.
 func stripPosition(err error) error {
-	if e, ok := errors.AsType[*fault.Error](err); ok {
-		e.Message = position.ReplaceAllString(e.Message, "")
+	if e, ok := errors.AsType[*fault.Error](err); ok && strings.Contains(e.Location(), "[") {
+		*e = *e.WithoutLocation()
 	}
 	return err
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -227,7 +226,7 @@ For new files, use mcpraft apply, which covers the whole configuration.`,
 					ifRevision = cmp.Or(ifRevision, all.Revision)
 				}
 				err := changeRules(ctx, a, c, to, ifRevision)
-				if e, ok := errors.AsType[*fault.Error](err); ok && strings.Contains(e.Hint, "mcpraft auth roles rm") {
+				if e, ok := errors.AsType[*fault.Error](err); ok && fault.ReasonOf(e) == fault.ReasonInUse {
 					e.Hint = "to remove the role, include a grants list in the file and omit the role's grants from it"
 				}
 				return d.Refused(err)

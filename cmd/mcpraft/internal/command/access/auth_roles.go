@@ -296,7 +296,7 @@ revokes its grants in the same change.`,
 					}
 				}
 				err := changeRules(ctx, a, c, to, 0)
-				if fault.Of(err) == fault.Conflict && !revoke && !strings.HasSuffix(fault.As(err).Message, "a built-in role") {
+				if fault.ReasonOf(err) == fault.ReasonInUse && !revoke {
 					return fault.As(err).WithHint("to revoke its grants and remove it in one change, run mcpraft auth roles rm %s --revoke", args[0])
 				}
 				return err

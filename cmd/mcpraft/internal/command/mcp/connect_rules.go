@@ -19,7 +19,7 @@ import (
 // or with --print.
 func (c *connection) checkLoads(file *cli.ClientFile, entry clientfile.Entry) error {
 	err := workspace.File{Client: c.client, Path: c.unresolvedPath, ClientFile: file}.CheckLoads(workspace.System(c.app), clientfile.Named{Name: c.flags.name, Entry: entry})
-	if err != nil && strings.Contains(err.Hint, contextPlaceholder) {
+	if err != nil && strings.Contains(err.Details[workspace.DetailRule], contextPlaceholder) {
 		err = err.WithHint("with the bootstrap token, each entry gets a context with a new name, which no rule can name in advance; omit --stdio and pass --url, or use a context with another token")
 	}
 	if err != nil && err.Kind == fault.Precondition && !c.flags.print {

@@ -187,8 +187,9 @@ func (in *installation) explain(err error) error {
 	switch e := fault.As(err); {
 	case e.Details[record.DetailSandbox] != "" && in.spec.Package == "":
 		return e.WithHint("to see what a node enforces, run mcpraft doctor there; to run the package unconfined, add --sandbox off")
-	case in.commandFile != "" && e.Kind == fault.Unsupported && (e.Details[adminapi.DetailPackage] != "" || strings.HasPrefix(e.Message, "no node has the command")):
+	case in.commandFile != "" && e.Kind == fault.Unsupported && (e.Details[adminapi.DetailPackage] != "" || fault.ReasonOf(e) == fault.ReasonNoCommand):
 		return fault.New(fault.Unsupported, "cannot save upstream %s yet: %s", in.save.alias, e.Message).
+			WithStep(fault.StepConfigure).
 			WithHint("install %s as upstreams.command_file on the nodes, then run this command again for version %s", in.commandFile, in.entry.Version)
 	}
 	return err

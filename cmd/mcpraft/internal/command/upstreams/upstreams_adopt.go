@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/upstreams/ownsecret"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
@@ -91,8 +91,14 @@ func Adopt(ctx context.Context, g *mcpconn.Gateway, a mcpconn.Adoption) (err err
 	return err
 }
 
-// needsCredentials matches the reasons that nodes give for HTTP 401 from an upstream without credentials.
-var needsCredentials = regexp.MustCompile(`but none (is|are) configured \(HTTP 401\)`)
+// needsCredentials reports whether u, whose test failed with err, requires credentials and has none.
+func needsCredentials(u *adminapi.Upstream, err error) bool {
+	causes := []string{callcause.Of(err)}
+	if u.Catalogue != nil {
+		causes = append(causes, callcause.Join(u.Catalogue.Cause, u.Catalogue.Subcause))
+	}
+	return slices.Contains(causes, callcause.LoginMissing) || slices.Contains(causes, callcause.CredentialMissing)
+}
 
 // testOnceListed calls test even if the listing failed, because that failure can be an old one.
 func (r *importRun) testOnceListed(ctx context.Context, alias string, test func(string) error) error {
@@ -107,7 +113,7 @@ func (r *importRun) testOnceListed(ctx context.Context, alias string, test func(
 		return nil
 	}
 	reason, _ := u.Down()
-	if needsCredentials.MatchString(reason + err.Error()) {
+	if needsCredentials(&u, err) {
 		return fault.New(fault.Unauthenticated, "%v", err)
 	}
 	return fault.New(fault.Unreachable, "%s", cli.FirstNonEmpty(reason, err.Error()))

@@ -81,16 +81,12 @@ func (r *importRun) check(ctx context.Context, from workspace.Workspace, s clien
 	return withoutDocument(err)
 }
 
-var documentPrefix = regexp.MustCompile(`^documents\[\d+\]: [^:]+: `)
-
 // withoutDocument removes the name of a document from an error, because the user wrote none.
 func withoutDocument(err error) error {
 	if err == nil {
 		return nil
 	}
-	e := *fault.As(err)
-	e.Message = documentPrefix.ReplaceAllString(e.Message, "")
-	return &e
+	return fault.As(err).WithoutLocation()
 }
 
 // checkHiding predicts whether the caller can add rules that hide tools. A plan cannot, because its

@@ -44,6 +44,7 @@ func (s *upstreamSave) convertProgram(cmd *cobra.Command, spec *adminapi.Upstrea
 func (s *upstreamSave) describeVariables(cmd *cobra.Command, spec *adminapi.UpstreamSpec) error {
 	if flags := slices.Concat(s.sandbox.given, s.sandbox.unset); len(flags) > 0 {
 		return fault.New(fault.Invalid, "cannot use --%s for a package: only its runner has a sandbox", flags[0]).
+			WithStep(fault.StepConfigure).
 			WithHint("omit the flag; an operator can change the sandbox in upstreams.commands.%s", cmp.Or(spec.Command, "RUNNER"))
 	}
 	if err := s.launch.SetVariables(s.env); err != nil {

@@ -142,6 +142,7 @@ func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
 	}
 	return &remoteCommandError{
 		fault.New(fault.Unsupported, "cannot add a program directly: this is not a local mcpraft dev cluster; add these lines to the nodes' configuration").
+			WithStep(fault.StepConfigure).
 			WithHint("add the lines to each node that should run the server, %s, then run: %s", apply, rebuildCommandLine(cmd, alias, with)).
 			WithDetail("config", lines),
 		lines,

@@ -276,6 +276,7 @@ func (s *upstreamSave) checkProgramWritable(u *adminapi.UpstreamSpec) error {
 			WithHint("for a URL, use --header; to replace it with a stdio server, run mcpraft upstreams rm %s, then add it again", s.alias)
 	case s.file == "":
 		return fault.New(fault.Unsupported, "cannot change the program of upstream %s: it is defined in the nodes' configuration, under upstreams.commands.%s or in upstreams.command_file", s.alias, u.Command).
+			WithStep(fault.StepConfigure).
 			WithHint("change command, args, env, env_files or sandbox there, then run: mcpraft config reload")
 	}
 	commands, err := config.ReadCommands(s.file)
