@@ -23,15 +23,17 @@ test('diff loses no text, also beyond its limit', () => {
 
 test('fieldErrors marks the fields that state a whole error', () => {
 	const values = { name: 'crm', on: ['a'], when: '1', credential: '', notify_credential: 'key', 'rules.0.port': 'x', rules: [{}] };
-	for (const [original, want] of Object.entries({
-		'grants[0]: grant is not valid: on[1]: is bad; or worse; rules[0].port: is missing': { on: 'Is bad; or worse.', 'rules.0.port': 'Enter a value.' },
-		'invalid JSON body at line 1, column 9 (/rules/0/port): expected an integer of at most 32 bits': { 'rules.0.port': 'Expected an integer.' },
-		'upstream is not valid: alias: has 3 bytes, the limit is 2': { name: 'Too long. Remove at least 1 character.' },
-		'invalid condition: must be true or false': { when: 'Invalid condition: must be true or false.' },
-		'credential key does not exist': { notify_credential: 'Credential key does not exist.' },
-		'x is not valid: on: is bad; other: is bad': {},
-		'it depends on the weather': {},
-	})) assert.deepEqual(fieldErrors({ code: 'invalid', original, hint: '' }, values), want, original);
+	for (const [details, want] of [
+		[{ field: 'grants[0].on[1]', problem: 'is bad; or worse', 'field.1': 'rules[0].port', 'reason.1': 'missing' }, { on: 'Is bad; or worse.', 'rules.0.port': 'Enter a value.' }],
+		[{ field: 'alias', reason: 'too_long', limit: '2' }, { name: 'Too long. Remove at least 1 character.' }],
+		[{ field: 'when', problem: 'must be true or false' }, { when: 'Must be true or false.' }],
+		[{ value: 'key' }, { notify_credential: 'Invalid name: on: credential key does not exist.' }],
+		[{ field: 'on', problem: 'is bad', 'field.1': 'other' }, {}],
+		[{}, {}],
+	]) {
+		const error = { code: 'invalid', message: 'invalid name: on: credential key does not exist', hint: '', details };
+		assert.deepEqual(fieldErrors(error, values), want, JSON.stringify(details));
+	}
 });
 
 test('read agrees with JSON.parse', () => {

@@ -33,7 +33,7 @@ function rule(kind) {
 			if (old && stored?.revision !== old.revision) throw new APIError(`the ${kind} has changed since you opened the form`, { code: 'precondition_failed' });
 			// A dry run resolves short forms of a subject, which the lookup above cannot.
 			const replaced = !old && (stored ?? (await changeAccess({ ...body, dry_run: true })).changes?.find((c) => c.before)?.before);
-			if (replaced && !(kind === 'block' && all.blocks.find((b) => b.subject === replaced.subject)?.expired)) throw new APIError(`the ${kind} already exists`, { code: 'conflict', hint: `Edit the existing ${kind} instead.` });
+			if (replaced && !(kind === 'block' && all.blocks.find((b) => b.subject === replaced.subject)?.expired)) throw new APIError(`the ${kind} already exists`, { code: 'conflict', hint: `Edit the existing ${kind} instead.`, details: { reason: 'exists' } });
 			return changeAccess(body, all.revision);
 		},
 	};

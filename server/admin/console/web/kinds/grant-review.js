@@ -4,6 +4,7 @@ import { changeAccess, onlyUses, partsOf, wholeGrant } from '../lib/access.js';
 import { useLoad } from '../lib/data.js';
 import { clock, plain, plural, relative, sentence } from '../lib/format.js';
 import { coverageOf, describeSubject, parseResource, resourcesText } from '../lib/names.js';
+import { withoutLocation } from '../lib/problems.js';
 import { Banner } from '../ui/basics.js';
 import { Warnings } from '../ui/dialog.js';
 import { ErrorBanner } from '../ui/page.js';
@@ -44,7 +45,7 @@ export function GrantReview({ draft: { spec, old }, roles, modeWarning, failed }
 	const others = existing ? partsOf(existing).filter((p) => p.part !== old?.object.part && !hasExpired(p.expires)) : [];
 	const describe = (/** @type {API.Grant} */ p) => `${coverageOf(p).replace(/^(All|Everything) /, (word) => word.toLowerCase())} ${period(p.expires)}`;
 	if (Date.parse(spec.expires) < Date.now()) return html`<${Banner} tone="warn" title="This grant expired ${relative(spec.expires)}.">Select a duration to renew it.<//>`;
-	if (trial.error) return !failed && html`<${ErrorBanner} title="This grant cannot be saved." error=${{ ...trial.error, message: trial.error.message.replace(/^grants\[0\]\S*: /, '') }} />`;
+	if (trial.error) return !failed && html`<${ErrorBanner} title="This grant cannot be saved." error=${{ ...trial.error, message: withoutLocation(trial.error) }} />`;
 	const details = [
 		role && onlyUses(role) && spec.on?.some((p) => parseResource(p).server && !parseResource(p).tool) && "This includes a server's future tools, and its prompts and resources, as far as the role allows.",
 		role && onlyUses(role) && spec.on?.some((p) => parseResource(p).tool?.includes('*')) && 'This includes future tools that match a pattern.',

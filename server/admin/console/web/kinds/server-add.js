@@ -10,6 +10,7 @@ import { ErrorBanner } from '../ui/page.js';
 import { FromLine, parseLine } from './server-package.js';
 import { FromRegistry } from './server-registry.js';
 import { needsKey, reportOf } from './server-test.js';
+import { invalidField } from './field-errors.js';
 
 /** @typedef {import('./spec.js').Proposal} Proposal */
 
@@ -61,7 +62,7 @@ export function AddServer({ openForm }) {
 				const launch = await parseLine(text);
 				return open.current && openDialog(FromLine, { line: text, launch, name: nameFrom(programLabel(launch.package.replace(/^\w+:/, '')), taken) });
 			}
-			if (!entry.transport) throw new APIError('invalid URL: must have a host and no spaces', { code: 'invalid', hint: 'Start it with https://, http://, wss://, ws://, tls:// or tcp://.' });
+			if (!entry.transport) throw invalidField('url', 'must have a host and no spaces', 'Start it with https://, http://, wss://, ws://, tls:// or tcp://.');
 			const proposal = await propose(entry.url, entry.transport, taken);
 			if (open.current) await openForm(proposal);
 		});

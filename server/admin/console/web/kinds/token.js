@@ -49,7 +49,8 @@ export const token = {
 	async save({ name, spec: { holder, ...spec }, old }) {
 		if (old) return call('PUT', path`/v1/tokens/${name}/roles`, { body: spec, revision: old.revision });
 		return call('POST', '/v1/tokens', { body: { name, user: userOf(holderOf(holder)), literal_user: holderOf(holder)?.startsWith('mcpraft#') || undefined, ...spec } }).catch((error) => {
-			throw /^invalid user/.test(error.message) ? new APIError(`holder: ${error.original}`, { code: error.code, hint: 'Select a person from the list.' }) : error;
+			if (error.details?.field !== 'user') throw error;
+			throw new APIError(error.message, { code: error.code, hint: 'Select a person from the list.', details: { ...error.details, field: 'holder' } });
 		});
 	},
 	command: ({ name, spec, old }) => (spec.roles?.some((held) => held.on?.join('').includes(',')) ? noCommand // --role splits every kind of resource

@@ -37,7 +37,7 @@ export const abandonTrials = () => void abandoned++;
 export class APIError extends Error {
 	/** @param {string} message @param {{hint?: string, code?: string, request_id?: string, details?: Record<string, string>}} [more] */
 	constructor(message, more = {}) {
-		const shown = forPeople(message, more.hint ?? '', more.code ?? '');
+		const shown = forPeople(message, more.hint ?? '', more.code ?? '', more.details ?? {});
 		super(shown.message);
 		this.original = message;
 		this.hint = shown.hint;

@@ -19,10 +19,9 @@ const conjunction = new Intl.ListFormat('en');
 const Row = ({ link, tone = '', icon, detail, children }) => html`<li><${link ? 'a' : 'div'} class="row" href=${link}><span class="avatar ${tone}"><${Icon} name=${icon} /></span>
 	<div class="grow">${children}${detail && html`<small class=${link ? 'cut' : ''}>${detail}</small>`}</div>${link && html`<${Icon} name="right" style="muted" />`}<//></li>`;
 
-/** partsOf splits the text of a server's problem into its state, such as "is failing", and the reason. @param {API.Problem} p */
+/** partsOf returns the state of a server with a problem, such as "is failing", and the reason. @param {API.Problem} p */
 export function partsOf(p) {
-	const [state, ...reason] = p.text.replace(`upstream ${p.upstream} `, '').split(': ');
-	return { state, reason: reason.join(': '), tone: p.level === 'fail' ? 'bad' : 'warn', icon: p.kind === 'upstream_login' ? 'key' : undefined };
+	return { state: p.state, reason: p.detail, tone: p.level === 'fail' ? 'bad' : 'warn', icon: p.kind === 'upstream_login' ? 'key' : undefined };
 }
 
 /** Attention lists the problems that the node reports, and the pending approvals. It reports that there are none only for data that is complete and current. @param {{status: Data<API.ClusterStatus>, servers: Data<{items: API.Upstream[], next?: string}>}} props */

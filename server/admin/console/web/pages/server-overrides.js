@@ -5,6 +5,7 @@ import { keepsDigits, parse } from '../lib/exact.js';
 import { command, plain, plural } from '../lib/format.js';
 import { inClients } from '../lib/servers.js';
 import { ownerOf } from '../kinds/actions.js';
+import { invalidField } from '../kinds/field-errors.js';
 import { Button } from '../ui/actions.js';
 import { Card } from '../ui/basics.js';
 import { confirm } from '../ui/dialog.js';
@@ -36,7 +37,7 @@ function add(alias) {
 		},
 		async run(values) {
 			const request = requestOf(alias, values);
-			if (!request.set) throw new APIError('set: must be a JSON object, such as {"owner": "acme"}', { code: 'invalid', hint: keepsDigits ? '' : 'For a long number, use the command.' });
+			if (!request.set) throw invalidField('set', 'must be a JSON object, such as {"owner": "acme"}', keepsDigits ? '' : 'For a long number, use the command.');
 			const plan = await send({ ...request, dry_run: true });
 			const [withheld, lifted] = [plan.withheld, plan.lifted?.join(', ') ?? ''];
 			if ((!withheld && !lifted) || warned === JSON.stringify(request)) return send(request);
