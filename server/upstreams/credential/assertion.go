@@ -23,9 +23,11 @@ func (a Assertions) File(name, tokenURL string) (string, error) {
 	switch assertion, ok := a[name]; {
 	case !ok:
 		return "", fault.New(fault.Invalid, "client assertion %.64q is not in the node's configuration", name).
+			WithStep(fault.StepConfigure).
 			WithHint("use the name of an entry of upstreams.client_assertions, or add the entry on every node and restart the nodes")
 	case !slices.Contains(assertion.TokenURLs, tokenURL):
 		return "", fault.New(fault.Invalid, "the node's configuration does not allow client assertion %q at this token URL", name).
+			WithStep(fault.StepConfigure).
 			WithHint("use a URL exactly as in upstreams.client_assertions.%s.token_urls, or add the URL on every node and restart the nodes", name)
 	}
 	return a[name].File, nil

@@ -137,7 +137,9 @@ func (c *Credentials) request(ctx context.Context, rec *record.Credential) (acce
 // rejectionOf converts the error from a token request to an error with a hint.
 func rejectionOf(err error, rec *record.Credential) error {
 	if errors.Is(err, oauth.ErrNoAssertion) {
-		return fault.New(fault.Unavailable, "%v", err).WithHint("an administrator can check the token file with mcpraft doctor on every node")
+		return fault.New(fault.Unavailable, "%v", err).
+			WithStep(fault.StepConfigure).
+			WithHint("an administrator can check the token file with mcpraft doctor on every node")
 	}
 	e, ok := errors.AsType[*oauth.Error](err)
 	if !ok {
