@@ -65,8 +65,8 @@ export const variablesProperty = {
 	control: ({ property, value = [], onChange, form }) => html`<${Variables} rows=${value} errors=${form.errors} help=${property.description} onChange=${onChange} />`,
 };
 
-/** rowsOf returns the rows of stored variables. @param {string[]} [names] @returns {Variable[]} */
-export const rowsOf = (names = []) => names.map((name) => ({ name }));
+/** rowsOf returns the rows of stored variables. It sorts them, because a rotation changes their stored order. @param {string[]} [names] @returns {Variable[]} */
+export const rowsOf = (names = []) => names.toSorted().map((name) => ({ name }));
 
 /** namesOf returns the names of variables. @param {Variable[]} [rows] */
 export const namesOf = (rows = []) => rows.map((row) => row.name ?? 'NAME');

@@ -11,7 +11,7 @@ import { Empty, Page, Tabs } from '../ui/page.js';
 import { List } from '../ui/table.js';
 import { Connections } from './connections.js';
 
-const types = { header: 'API key or header', query: 'Query key', basic: 'Basic authentication', oauth: 'OAuth client credentials', certificate: 'TLS client certificate', login: 'OAuth login', key: 'API key, per user', exchange: 'Token exchange' };
+const types = { header: 'API key or header', query: 'Query key', basic: 'Basic authentication', oauth: 'OAuth client credentials', certificate: 'TLS client certificate', login: 'OAuth login', key: 'API key, per user', exchange: 'Token exchange', variables: 'Variables' };
 
 /** @param {{path: string[]}} props */
 export default function Credentials({ path: [name] }) {
