@@ -47,9 +47,12 @@ func (c *comparison) compareGuardrail(object *change) error {
 }
 
 // specOf decodes an object of a kind in record.Kinds.
-func specOf[S any](stored *objects.Stored) (spec S, err error) {
-	err = record.Decode(objects.RecordOf[record.Object](stored).Spec, &spec)
-	return spec, err
+func specOf[S any](stored *objects.Stored) (none S, err error) {
+	spec, err := objects.RecordOf[record.Object](stored).Decode()
+	if err != nil {
+		return none, err
+	}
+	return *any(spec).(*S), nil
 }
 
 func (c *comparison) compareFirewall(object *change) {
