@@ -131,6 +131,9 @@ func (s *upstreamSave) request(old, spec *adminapi.UpstreamSpec, secrets *admina
 	r.IfMatch = ifRevision
 	r.NewRevision = s.newRevision
 	r.MoveCredentials = s.force && spec.Package != ""
+	if s.keep && len(spec.Operations) > 0 { // a patch omits unchanged operations, so their digest must stay
+		body.OperationsDigest = old.OperationsDigest
+	}
 	if s.keep {
 		r.Patch, err = adminapi.Changes(old, &body)
 	}
