@@ -1,10 +1,10 @@
 package kindcmd
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"encoding/json/jsontext"
 	"maps"
 	"strings"
 
@@ -80,7 +80,7 @@ func patchOf(old *adminapi.Object, ifRevision uint64, changes Fields) (adminapi.
 	fields := make(cli.FieldPatch)
 	for field, value := range changes {
 		fields[field] = value
-		if jsontext.Value(value).Kind() != '{' {
+		if !bytes.HasPrefix(bytes.TrimSpace(value), []byte("{")) {
 			continue
 		}
 		// A patch merges objects, so it must name the stored members that the new value lacks.

@@ -3,7 +3,6 @@ package operation
 import (
 	"context"
 	"encoding/json"
-	"encoding/json/jsontext"
 	"errors"
 	"mime"
 	"reflect"
@@ -29,9 +28,9 @@ func (c *Call) mergePatch(ctx context.Context, r Request, options *adminapi.Writ
 	if c.Route.storedBody == nil {
 		return fault.New(fault.Invalid, "%s does not accept a patch", c.Route.Op.Name).WithHint("send the whole object")
 	}
-	patch := jsontext.Value(options.Patch)
-	if !patch.IsValid() || patch.Kind() != '{' {
-		return fault.InvalidField("patch", "must be a JSON object without duplicate names").
+	var members map[string]json.RawMessage
+	if err := DecodeJSON([]byte(options.Patch), &members); err != nil {
+		return fault.As(err).
 			WithHint(`send only the fields to change, as in {"disabled": true}; null resets a field`)
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
@@ -69,7 +68,8 @@ func replaceBody(r Request, document []byte) error {
 	}
 	err := strictjson.DecodeBytes(document, declared.BodyOf(r))
 	if e, ok := errors.AsType[*strictjson.Error](err); ok { // its position is not in the client's text
-		return fault.New(fault.Invalid, "invalid patch at %s: %s", e.Path, e.Problem).WithDetail("path", e.Path)
+		return fault.New(fault.Invalid, "invalid patch at %s: %s", e.Path, e.Problem).
+			WithDetail("path", e.Path).WithFields(invalidJSON(e))
 	}
 	return err
 }
