@@ -342,6 +342,19 @@ func TestGoldenCommands(t *testing.T) {
 	}
 }
 
+func TestGoldenSinglePlan(t *testing.T) {
+	p := goldenProposal(&ApplyChanges{
+		Single: true,
+		Drift:  []record.ObjectID{{Kind: record.KindLimit, Name: "old"}},
+		Tail:   encodePlan(Plan{}, &RemoveLimit{Name: "old", IfRevision: 5}),
+	})
+	data, err := EncodeProposal(&p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden(t, "single-plan", data)
+}
+
 func goldenEnvelope(t testing.TB) []byte {
 	data, err := (&Envelope{Time: 1_700_000_000_000 << 16, Proposals: []Proposal{
 		goldenProposal(&UnregisterEntry{Type: record.TypeTool, Key: "search"}),

@@ -26,3 +26,17 @@ func planImport(r *http.Request) (any, error) {
 	}
 	return adminapi.Plan{}, nil
 }
+
+// previewWithoutRunners responds to a preview. It rejects every package, and finds no consequences.
+func previewWithoutRunners(r *http.Request) (any, error) {
+	var request struct{ Body adminapi.UpstreamSpec }
+	if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
+		return nil, err
+	}
+	if request.Body.Package == "" {
+		return adminapi.Preview{}, nil
+	}
+	rejection := fault.New(fault.Unsupported, "no runner allows the package %s", request.Body.Package).
+		WithHint("add it to the packages of a runner in the nodes' configuration")
+	return adminapi.Preview{Rejection: new(adminapi.ErrorOf(rejection, ""))}, nil
+}

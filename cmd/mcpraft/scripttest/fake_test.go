@@ -177,6 +177,7 @@ func (f *fakeCluster) handler(node string) http.Handler {
 		return f.receipt(), json.NewDecoder(r.Body).Decode(&f.settings)
 	})
 	handle("PUT /v1/upstreams/{alias}", true, f.putUpstream)
+	handle("PATCH /v1/upstreams/{name}", true, f.patchUpstream)
 	handle("GET /v1/upstreams", false, f.listUpstreams)
 	handle("GET /v1/upstreams/{alias}", false, f.upstream)
 	handle("DELETE /v1/upstreams/{alias}", true, f.removeUpstream)
@@ -187,7 +188,7 @@ func (f *fakeCluster) handler(node string) http.Handler {
 	})
 	handle("DELETE /v1/credentials/{name}", true, f.removeCredential)
 	handle("POST /v1/apply", false, planImport)
-	handle("POST /v1/preview", false, func(*http.Request) (any, error) { return adminapi.Preview{}, nil })
+	handle("POST /v1/preview", false, previewWithoutRunners)
 	f.fakeTokens(handle)
 	f.fakeVirtuals(handle)
 	f.fakeLimits(handle)
@@ -405,19 +406,43 @@ func (f *fakeCluster) putUpstream(r *http.Request) (any, error) {
 		return nil, err
 	}
 	u := adminapi.Upstream{Alias: alias, Created: fakeTime, Updated: fakeTime}
-	if err := json.NewDecoder(r.Body).Decode(&u.UpstreamSpec); err != nil {
+	var body adminapi.PutUpstreamRequest
+	if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
 		return nil, err
 	}
+	u.UpstreamSpec = body.UpstreamSpec
 	if u.Transport == record.TransportStdio && u.SessionMode == "per_call" {
 		return nil, fault.New(fault.Invalid, "a process for each call is not offered")
 	}
-	if r.Header.Get("If-Match") != "" && r.Header.Get(adminapi.HeaderNewRevision) == "" && reflect.DeepEqual(old.UpstreamSpec, u.UpstreamSpec) {
+	if body.Secrets != nil && len(body.Secrets.Headers) > 0 {
+		u.Credential = f.sealHeaders(alias, body.Secrets.Headers)
+	} else if r.Header.Get("If-Match") != "" && r.Header.Get(adminapi.HeaderNewRevision) == "" && reflect.DeepEqual(old.UpstreamSpec, u.UpstreamSpec) {
 		return adminapi.Receipt{Revision: old.Revision, Time: fakeTime}, nil
 	}
 	f.index++
 	u.Revision = f.index
 	f.upstreams[alias] = u
 	return f.receipt(), nil
+}
+
+// sealHeaders stores the headers of a request, and returns the name of their credential. It retains no other header.
+func (f *fakeCluster) sealHeaders(alias string, headers []adminapi.Header) string {
+	var names, values []string
+	for _, h := range headers {
+		names = append(names, h.Name)
+		values = append(values, h.Value)
+	}
+	f.secrets["header-"+alias] = strings.Join(names, ",") + ": " + strings.Join(values, "\n")
+	return "header-" + alias
+}
+
+func (f *fakeCluster) patchUpstream(r *http.Request) (any, error) {
+	old := f.upstreams[r.PathValue("name")]
+	r.SetPathValue("alias", r.PathValue("name"))
+	if r.Header.Get("If-Match") == "" {
+		r.Header.Set("If-Match", adminapi.ETag(old.Revision))
+	}
+	return mergedInto(func(string) any { return old.UpstreamSpec }, f.putUpstream)(r)
 }
 
 func (f *fakeCluster) listUpstreams(*http.Request) (any, error) {
@@ -452,6 +477,9 @@ func (f *fakeCluster) removeUpstream(r *http.Request) (any, error) {
 	}
 	f.index++
 	delete(f.upstreams, alias)
+	if r.URL.Query().Has("credentials") {
+		delete(f.secrets, "header-"+alias)
+	}
 	return f.receipt(), nil
 }
 
