@@ -120,7 +120,9 @@ func TestAHintForOperatorsGoesToTheLog(t *testing.T) {
 	var log strings.Builder
 	w := httptest.NewRecorder()
 	v := &visit{Pages: &Pages{c: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}, w: w, request: &exchange.Request{ID: "r-1"}}
-	failure := fault.New(fault.Unauthenticated, "issuer corp did not confirm your identity").WithHint("check client_id and client_secret_file under auth.issuers.corp.login")
+	failure := fault.New(fault.Unauthenticated, "issuer corp did not confirm your identity").
+		WithStep(fault.StepConfigure).
+		WithHint("check client_id and client_secret_file under auth.issuers.corp.login")
 	if err := v.renderError(page{SignIn: true}, failure); err != nil {
 		t.Fatal(err)
 	}

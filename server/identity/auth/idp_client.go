@@ -126,7 +126,9 @@ func (v *verifier) checkIDTokenMethod(text string, refreshed bool) error {
 	if refreshed {
 		kind = fault.Unavailable
 	}
-	return fault.New(kind, "cannot verify the ID token from %s: its algorithm %.20q is not one of the allowed methods (%s)", v.c.Name, method, strings.Join(v.c.Methods, ", ")).WithHint("%s", hint)
+	return fault.New(kind, "cannot verify the ID token from %s: its algorithm %.20q is not one of the allowed methods (%s)", v.c.Name, method, strings.Join(v.c.Methods, ", ")).
+		WithStep(fault.StepConfigure).
+		WithHint("%s", hint)
 }
 
 // clientProblem returns the alarm text for an issuer's rejection of this node's client, or "" if

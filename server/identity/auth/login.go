@@ -169,7 +169,9 @@ func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Ident
 		}
 		a.report(Attempt{Issuer: v.c.Name, Failure: failure, Detail: oauth.Reason(err).Error()})
 		a.log.Warn("sign-in failed", "issuer", v.c.Name, "reason", oauth.Reason(err))
-		return id, fault.New(kind, "issuer %s did not confirm your identity: %w", v.c.Name, err).WithHint("sign in again; if that fails, check %s", check)
+		return id, fault.New(kind, "issuer %s did not confirm your identity: %w", v.c.Name, err).
+			WithStep(fault.StepConfigure).
+			WithHint("sign in again; if that fails, check %s", check)
 	}
 	var issued issuance
 	if id.Caller, err = v.identify(ctx, id.Tokens, oauth.Token{}, b.Nonce, record.User{}); err == nil {
