@@ -59,14 +59,16 @@ func TestDiffExitsLikeTheApply(t *testing.T) {
 	n.run(0, "owners", "forced by")
 }
 
-func TestAnApplyRevertsAForcedHeader(t *testing.T) {
+func TestAnApplyRetainsARotatedHeaderAndRevertsAForcedField(t *testing.T) {
 	n := startApplyNode(t)
 	n.run(0, "upstreams add crm http://"+startSampleServer(t)+"/mcp --header X-Key:one")
 	export, _ := n.run(0, "export")
 	n.write("all.yaml", export)
 	n.run(0, "apply -f all.yaml --adopt")
 	n.run(0, "upstreams set crm --header X-Key:two --force")
-	n.run(0, "apply -f all.yaml", "updated upstream crm (reverts a forced change)")
+	n.run(0, "apply -f all.yaml", "no changes")
+	n.run(0, "upstreams set crm --header X-Key:three --request-timeout 5s --force")
+	n.run(0, "apply -f all.yaml", "updated upstream crm (reverts a forced change)", "1 updated")
 }
 
 func TestSettingAnUpstreamToItsValuesWritesNothing(t *testing.T) {
