@@ -66,6 +66,9 @@ func TestARotatedKeyKeepsItsNameAndOutlastsAnApply(t *testing.T) {
 		c.Says(0, "upstreams refresh crm")
 		log.await(t, "/mcp", "X-Api-Key:second")
 		c.Says(3, "credentials show header-crm")
+		if status := c.Must("status"); strings.Contains(status, "header2-crm") {
+			t.Errorf("the drift outlasts the apply:\n%s", status)
+		}
 	})
 }
 

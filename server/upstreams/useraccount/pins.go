@@ -29,8 +29,10 @@ func errMoved(u *record.Upstream, c *record.Credential, to string) *fault.Error 
 		flag = "--personal-key basic"
 	case len(c.Query) > 0:
 		flag = "--personal-key " + c.SentIn()
+	case c.Kind == record.CredentialKey && u.Transport == record.TransportStdio:
+		flag = "--personal-key env"
 	case c.Kind == record.CredentialKey:
-		flag = "--personal-key " + cmp.Or(c.Header, "env")
+		flag = "--personal-key " + cmp.Or(c.Header, "Authorization")
 	}
 	return fault.New(fault.Invalid, "upstream %q cannot use credential %q: its accounts were not connected for %s", u.Alias, c.Name, to).
 		WithHint("to move the upstream, which disconnects all accounts, run: mcpraft upstreams set %s --url URL %s", u.Alias, flag)
