@@ -193,9 +193,6 @@ async function read(route, query, signal) {
 	}
 }
 
-/** putAndRead saves an object, and returns it if the user can read it. Only a read has the object's warnings. @param {string} route @param {unknown} body @param {number} [revision] */
-export const putAndRead = (route, body, revision) => call('PUT', route, { body, revision }).then(() => get(route).catch(() => null));
-
 /** signIn starts a browser session with an API token, or with a code from `mcpraft console`. @param {{token?: string, code?: string}} proof */
 export async function signIn(proof) {
 	const { key } = await call('POST', '/console/signin', { body: proof });
