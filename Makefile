@@ -104,7 +104,7 @@ format: bin/tools/gofumpt ## check that gofumpt would change nothing
 # Without a package argument, go test also prints the warnings of tests that pass.
 .PHONY: docs
 docs: ## check the links, indexes and references of the documentation and the generated files, and warn about long pages
-	$(GO) test -run '^TestOutputsAreCurrent$$' ./test/internal/apigen
+	$(GO) test ./test/internal/apigen
 	cd test/docs && $(GO) test
 
 .PHONY: arch

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
@@ -24,7 +25,7 @@ func TestACutOffNodeStopsServingAfterFiveMinutes(t *testing.T) {
 		for i := range c.Nodes {
 			c.Ready(i)
 		}
-		c.AwaitClusterVersion(8)
+		c.AwaitClusterVersion(fsm.MaxVersion)
 		c.Says(0, "auth mode", "rejects MCP clients after 5m")
 		c.Must("upstreams", "add", "crm", fakes.StartCounted(t).URL+"/mcp")
 		cut := (c.Leader() + 1) % len(c.Nodes)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
@@ -31,7 +32,7 @@ func TestFilesAreServedOrReported(t *testing.T) {
 	}
 	c.WriteCommands("notes: {command: /bin/sh, args: [" + script + "]}\n")
 	c.StartAll()
-	c.AwaitClusterVersion(8)
+	c.AwaitClusterVersion(fsm.MaxVersion)
 	clustertest.Eventually(t, "notes is registered", func() bool {
 		_, _, code := c.Run("upstreams", "add", "notes", "--command", "notes", "--failover-timeout", "8s", "--wait", "1m")
 		return code == 0
