@@ -20,10 +20,11 @@ import (
 // An applier drives a planner through all kinds, and commits its plan.
 type applier struct {
 	*objects.Planner
-	h         *Handlers
-	removals  []record.ObjectID // of a revert
-	upstreams []*inverse        // of a revert
-	rejected  map[string]bool   // see hadRejections; by the resource of an upstream
+	h              *Handlers
+	removals       []record.ObjectID // of a revert
+	upstreams      []*inverse        // of a revert
+	revertsCommand bool              // the reverted change is one request for an upstream
+	rejected       map[string]bool   // see hadRejections; by the resource of an upstream
 }
 
 // build plans the documents of p.spec against p.base.

@@ -50,6 +50,7 @@ func (p *applier) declareRevert() error {
 		return err
 	}
 	p.Spec.Documents = nil
+	p.revertsCommand = slices.ContainsFunc(events, isUpstreamCommand)
 	var hiding []record.ChangeRow
 	for i := range events {
 		before, after, err := fsm.Changed(&events[i])
@@ -95,6 +96,10 @@ func (p *applier) declareInverse(event *record.ChangeRow, before, after any) err
 		now, err := k.Get(p.Base, v.Name)
 		if err != nil {
 			return err
+		}
+		if p.leavesSecret(v, now) {
+			p.Warn("%s retains its current secret", v.ObjectID)
+			continue
 		}
 		for _, step := range []func(*inverse, *objects.Stored) error{p.checkUnowned, p.checkRestorable, p.checkUnchanged} {
 			if err := step(v, now); err != nil {

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -49,6 +50,26 @@ func (p *applier) checkRestorable(v *inverse, now *objects.Stored) error {
 		return restorableCredential(v, now)
 	}
 	return nil
+}
+
+// isUpstreamCommand reports whether event belongs to a request that stored or removed an upstream.
+func isUpstreamCommand(event record.ChangeRow) bool {
+	isPlan := event.Origin.Plan != ""
+	action := event.Origin.Action
+	return !isPlan && (action == adminapi.OpPutUpstream.String() || action == adminapi.OpRemoveUpstream.String())
+}
+
+// leavesSecret reports whether v is a credential that a command for an upstream has replaced or removed, and that
+// now lacks only its former secret. The rest of that command can then be reverted.
+func (p *applier) leavesSecret(v *inverse, now *objects.Stored) bool {
+	if !p.revertsCommand || v.Kind != record.KindCredential || v.before == nil || now == nil {
+		return false
+	}
+	before, current := objects.RecordOf[record.Credential](v.before), objects.RecordOf[record.Credential](now)
+	if v.after == nil {
+		return before.Kind == current.Kind
+	}
+	return reflect.DeepEqual(adminapi.CredentialOf(before).CredentialSpec, adminapi.CredentialOf(current).CredentialSpec)
 }
 
 func restorableCredential(v *inverse, now *objects.Stored) error {
