@@ -26,6 +26,10 @@ func (m *Manager) Predict(s Setup, old *record.Credential) (record.Credential, e
 	}
 	l := &c.Login
 	if len(s.Scopes) > 0 && !sameExcept(s.Scopes, c.Scopes, "offline_access") {
+		gainsScopes := len(union(c.Scopes, s.Scopes)) > len(c.Scopes)
+		if gainsScopes && l.Registration == record.RegistrationDynamic { // a client is registered for its scopes
+			c.ClientID = Undiscovered
+		}
 		c.Scopes = union(s.Scopes)
 	}
 	if !sameExcept(s.Params, l.Params, "prompt=consent", "access_type=offline") {
