@@ -45,14 +45,17 @@ func TestARotatedKeyKeepsItsNameAndOutlastsAnApply(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := startHeaderCluster(t)
 		log, address := serveAnyUser(t)
-		c.Says(0, "credentials add header2-crm --header X-Api-Key --value-file "+filepath.Join(c.Dir, "north")) // as 0.8 could leave it
+		c.WriteFile("values", "north\nfirst")
+		c.Says(0, "credentials add header2-crm --header X-Site --header X-Api-Key --value-file "+filepath.Join(c.Dir, "values")) // as 0.8 could leave it
+		c.Says(0, "upstreams add named "+address+"/named --credential token")
 		c.Says(0, "upstreams add crm "+address+"/mcp --credential header2-crm")
 		c.WriteFile("all.yaml", c.Says(0, "export", "keep_secret"))
 		apply := "apply --owner files --adopt -f " + filepath.Join(c.Dir, "all.yaml")
 		c.Says(0, apply)
 
 		c.Says(5, "upstreams set crm --header X-Api-Key:second", "managed by")
-		c.Says(0, "upstreams set crm --header X-Api-Key:second --force")
+		c.Says(5, "upstreams set named --header Authorization:second --force", "would bring back", "credentials add token")
+		c.Says(0, "upstreams set crm --header x-api-key:second --force")
 		owners, _, err := c.Client().Owners(t.Context(), new(adminapi.OwnersRequest))
 		if err != nil {
 			t.Fatal(err)
@@ -64,7 +67,7 @@ func TestARotatedKeyKeepsItsNameAndOutlastsAnApply(t *testing.T) {
 		}
 		c.Says(0, apply)
 		c.Says(0, "upstreams refresh crm")
-		log.await(t, "/mcp", "X-Api-Key:second")
+		log.await(t, "/mcp", "X-Api-Key:second X-Site:north")
 		c.Says(3, "credentials show header-crm")
 		if status := c.Must("status"); strings.Contains(status, "header2-crm") {
 			t.Errorf("the drift outlasts the apply:\n%s", status)
@@ -105,10 +108,22 @@ func TestARevertUndoesAllOfACommandButRestoresNoSecret(t *testing.T) {
 		c.Says(0, "upstreams set crm --url "+secondAddress+"/mcp --header X-Api-Key:second")
 		second.await(t, "/mcp", "X-Api-Key:second")
 		moved := latestChange(c.Cluster, "upstreams.put", added)
-		c.Says(5, "audit revert "+moved+" --yes", "lacks the secret")
+		c.Says(2, "audit revert "+moved+" --yes", "stored key")
 		if sent := first.at("/mcp"); strings.Contains(sent, "second") {
 			t.Errorf("the first server has received %s", sent)
 		}
+
+		c.Says(0, "upstreams set crm --header X-Api-Key:third --identity-header X-Caller")
+		c.Says(0, "audit revert "+latestChange(c.Cluster, "upstreams.put", moved)+" --yes", "retains its current secret")
+		c.Says(0, "upstreams refresh crm")
+		second.await(t, "/mcp", "X-Api-Key:third")
+
+		c.Says(0, "upstreams rm crm")
+		revert := "audit revert " + latestChange(c.Cluster, "upstreams.remove", "") + " --yes"
+		c.Says(5, revert, "lacks the secret")
+		c.Says(0, "credentials add header-crm --header X-Api-Key --value-file "+filepath.Join(c.Dir, "south"))
+		c.Says(0, revert)
+		second.await(t, "/mcp", "X-Api-Key:south")
 	})
 }
 

@@ -204,6 +204,11 @@ func TestAKeyIsTriedAndStaysWithItsPackage(t *testing.T) {
 	c.Says(0, "upstreams set crm --env API_KEY=two-0123456789 --env REGION=eu -- npx -y test-other")
 	c.awaitReport(0, "crm", "test-other,two")
 	c.Says(3, "credentials show env2-crm")
+
+	c.WriteFile("all.yaml", c.Must("export"))
+	c.Says(0, "upstreams set crm --env REGION=us")
+	c.Says(0, "apply --owner files --adopt -f "+filepath.Join(c.Dir, "all.yaml"))
+	c.Says(0, "upstreams set crm --force -- npx -y test-crm", "gives the stored secrets")
 }
 
 func TestEveryNodeInstallsAPyPIPackageFromItsLock(t *testing.T) {

@@ -134,7 +134,16 @@ func (s *changeSource) giveHeaders(c *change, alias string, names ...string) {
 		c.command = append(c.command, "--header", header.Name+": "+header.Value)
 	}
 	c.body["secrets"] = spec{"headers": given}
-	c.headers = map[string][]adminapi.Header{alias: slices.Concat(given, s.headersWithout(alias, names...))}
+	all := slices.Clone(s.headers[alias])
+	for _, header := range given {
+		at := slices.IndexFunc(all, func(stored adminapi.Header) bool { return stored.Name == header.Name })
+		if at < 0 {
+			all = append(all, header)
+		} else {
+			all[at] = header
+		}
+	}
+	c.headers = map[string][]adminapi.Header{alias: all}
 }
 
 func (s *changeSource) headersWithout(alias string, names ...string) []adminapi.Header {

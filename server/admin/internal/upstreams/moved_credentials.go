@@ -15,11 +15,11 @@ import (
 
 // newDestination returns an origin that u has and old lacks, or "". The origin of a package is its name.
 func newDestination(u, old *record.Upstream) string {
-	if u.Package == nil || old.Package == nil {
+	if u.Package == nil || old.Transport != record.TransportStdio {
 		return u.NewOrigin(old)
 	}
 	name := u.Package.Source.Parsed().Unversioned()
-	if name == old.Package.Source.Parsed().Unversioned() {
+	if old.Package != nil && name == old.Package.Source.Parsed().Unversioned() {
 		return ""
 	}
 	return name
@@ -29,9 +29,8 @@ func newDestination(u, old *record.Upstream) string {
 // as a mistyped host or package, without a confirmation. Accounts have their own rule; see checkAccounts.
 func checkMovedCredentials(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, u *record.Upstream) error {
 	plan := objects.PlanOf(c)
-	isConfirmed := o.MoveCredentials || plan != nil && plan.Spec.Force
 	hasNothing := u.Credential+u.HeaderCredential+u.SecretRef == "" && u.Package == nil
-	if isConfirmed || hasNothing || u.Alias == "" {
+	if o.MoveCredentials || hasNothing || u.Alias == "" {
 		return nil
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
@@ -54,6 +53,9 @@ func checkMovedCredentials(ctx context.Context, c *operation.Call, o adminapi.Wr
 	moved = slices.DeleteFunc(moved, func(name string) bool { return isRestated(plan, name) })
 	switch {
 	case len(moved) == 0:
+		return nil
+	case plan != nil && plan.Spec.Force: // the flag also has other purposes
+		plan.Warn("upstream %s gives its %s to %s", u.Alias, describeMoved(moved), destination)
 		return nil
 	case u.Package != nil:
 		return errOtherPackage(plan, u.Alias, moved)
@@ -103,18 +105,23 @@ func isRestated(p *objects.Planner, credential string) bool {
 	return slices.Contains(p.Restated, credential) || d != nil && !d.Value.(*adminapi.CredentialDocument).KeepSecret
 }
 
-func errOtherPackage(plan *objects.Planner, alias string, moved []string) error {
-	what, remedy := "secrets", "give the value of each variable again, or add --force"
-	if slices.Contains(moved, adminapi.MoveFiles) {
-		what, remedy = "users' files", "add --force"
-		if len(moved) > 1 {
-			what = "secrets and the users' files"
-		}
+// describeMoved returns a noun for a result of retainedSecrets.
+func describeMoved(moved []string) string {
+	switch {
+	case !slices.Contains(moved, adminapi.MoveFiles):
+		return "secrets"
+	case len(moved) == 1:
+		return "users' files"
 	}
-	if plan != nil && plan.Reverts != "" {
+	return "secrets and users' files"
+}
+
+func errOtherPackage(plan *objects.Planner, alias string, moved []string) error {
+	remedy := "give the value of each variable again, or add --force"
+	if slices.Contains(moved, adminapi.MoveFiles) || plan != nil && plan.Reverts != "" {
 		remedy = "add --force"
 	}
-	return fault.New(fault.Conflict, "cannot give the %s of %s to another package", what, alias).
+	return fault.New(fault.Conflict, "cannot give the %s of %s to another package", describeMoved(moved), alias).
 		WithHint("if they are meant for that package, %s (in the API: the header %s: true)", remedy, adminapi.HeaderMoveCredentials).
 		WithDetail(adminapi.DetailMoves, strings.Join(moved, ",")).
 		AtField("package")

@@ -61,19 +61,34 @@ func (l *headerList) retained() (names, credentials []string) {
 	return names, credentials
 }
 
-// credential returns the content of l, with the given headers first.
+// arrangeLike gives the headers of l the order and the spelling that they have in stored, and puts new headers last.
+// A rotation then leaves the credential as files declare it.
+func (l *headerList) arrangeLike(stored []sealedHeader) {
+	var arranged []sealedHeader
+	for _, old := range stored {
+		at := slices.IndexFunc(l.headers, func(h sealedHeader) bool { return strings.EqualFold(h.Name, old.Name) })
+		if at < 0 {
+			continue
+		}
+		h := l.headers[at]
+		h.Name = old.Name
+		arranged = append(arranged, h)
+		l.headers = slices.Delete(l.headers, at, at+1)
+	}
+	l.headers = append(arranged, l.headers...)
+}
+
+// credential returns the content of l. It names the credentials of the retained values, so that the guard checks them.
 func (l *headerList) credential() adminapi.NewCredential {
 	var names, values []string
 	for _, h := range l.headers {
-		if h.from == "" {
-			names = append(names, h.Name)
-			values = append(values, h.Value)
-		}
+		names = append(names, h.Name)
+		values = append(values, h.Value)
 	}
-	retained, from := l.retained()
+	_, from := l.retained()
 	return adminapi.NewCredential{
 		Kind:     record.CredentialHeader,
-		Header:   strings.Join(append(names, retained...), ","),
+		Header:   strings.Join(names, ","),
 		Secret:   strings.Join(values, "\n"),
 		KeepFrom: from,
 	}
@@ -323,6 +338,7 @@ func (s *upstreamSave) storeList(kind ownsecret.Kind, l *headerList) (string, er
 	if err != nil {
 		return "", err
 	}
+	l.arrangeLike(current.stored)
 	unchanged := l.equals(current.stored)
 	if len(retained) > 0 && !unchanged {
 		s.note("%s still sends these headers with every user's calls: %s; to remove one, run: mcpraft upstreams set %[1]s --unset header=NAME",

@@ -35,7 +35,7 @@ func (h *Handlers) saveUpstream(ctx context.Context, c *operation.Call, r *admin
 		return adminapi.Receipt{}, info, err
 	}
 	receipt := operation.ReceiptOf(outcome)
-	if save != nil && outcome.Revision == 0 { // nothing has changed
+	if save != nil && !save.isWritten && !outcome.Replayed {
 		receipt = adminapi.Receipt{Revision: save.old.Revision, Time: adminapi.TimeAt(save.old.Updated)}
 	}
 	if save != nil && (save.report.Disconnected || len(save.report.Notes) > 0) {
@@ -100,7 +100,8 @@ type upstreamSave struct {
 	isPatch bool
 	old     record.Upstream // the zero value for a new upstream
 
-	report adminapi.SecretsReport
+	isWritten bool // the upstream gets a new revision
+	report    adminapi.SecretsReport
 }
 
 func newUpstreamSave(h *Handlers, p *objects.Planner, r *adminapi.PutUpstreamRequest) *upstreamSave {
@@ -117,7 +118,7 @@ func newUpstreamSave(h *Handlers, p *objects.Planner, r *adminapi.PutUpstreamReq
 
 func (s *upstreamSave) plan() error {
 	s.p.Restated = slices.Clone(s.given.Move)
-	steps := []func() error{s.readOld, s.planHeaders, s.planVariables, s.planCertificate, s.planLogin}
+	steps := []func() error{s.readOld, s.planHeaders, s.planVariables, s.checkDeclaredKey, s.planCertificate, s.planLogin}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
@@ -126,6 +127,11 @@ func (s *upstreamSave) plan() error {
 	if err := s.p.Run(adminapi.OpPutUpstream, s.next); err != nil {
 		return err
 	}
+	saved, err := s.p.View.Upstream(0, s.next.Alias)
+	if err != nil {
+		return err
+	}
+	s.isWritten = saved.Revision != s.old.Revision
 	if err := s.noteDroppedHeaders(); err != nil {
 		return err
 	}
@@ -215,8 +221,50 @@ func (s *upstreamSave) store(name string, content adminapi.NewCredential, unchan
 	if unchanged {
 		return s.authorize(r)
 	}
+	if r.IfMatch != 0 && !s.usedBefore(name) {
+		s.note("warning: replaced the unused credential %s", name)
+	}
 	s.next.NewRevision = true
 	return s.p.Run(adminapi.OpPutCredential, r)
+}
+
+// checkDeclaredKey rejects a new key that would displace the credential that files give the upstream. That
+// credential would retain the former key, and the next apply would bring it back.
+func (s *upstreamSave) checkDeclaredKey() error {
+	old, next := &s.old, s.next
+	givesValues := len(s.given.Headers)+len(s.given.Variables) > 0
+	if !givesValues || !next.Override || s.newDestination() != "" {
+		return nil
+	}
+	owned, err := s.p.View.Ownership(0, record.ObjectID{Kind: record.KindUpstream, Name: next.Alias})
+	if err != nil || owned.Owner == "" {
+		return err
+	}
+	displaces := func(was, now string) bool {
+		isUsed := was == next.Credential || was == next.HeaderCredential
+		return was != "" && !isUsed && ownsecret.IsAny(next.Alias, now)
+	}
+	rejection := func(name string) *fault.Error {
+		return fault.New(fault.Conflict, "cannot replace the key of %s: the files of owner %s give it %s, so the next apply would bring back the former key", next.Alias, owned.Owner, name).
+			WithDetail(adminapi.DetailOwner, owned.Owner)
+	}
+	if displaces(old.SecretRef, next.Credential) {
+		return rejection("the secret "+old.SecretRef).WithHint("replace the file of upstreams.secrets.%s on every node, or change the files", old.SecretRef)
+	}
+	for _, names := range [][2]string{{old.Credential, next.Credential}, {old.HeaderCredential, next.HeaderCredential}} {
+		if !displaces(names[0], names[1]) {
+			continue
+		}
+		stored, err := operation.Optional(s.p.View.Credential(0, names[0]))
+		if err != nil {
+			return err
+		}
+		if stored.Name != "" && !stored.HasConnections() {
+			return rejection("the credential "+stored.Name).
+				WithHint("replace that credential: run mcpraft credentials add %s --if-revision %d --force, with its settings and --value-file FILE", stored.Name, stored.Revision)
+		}
+	}
+	return nil
 }
 
 // authorize checks that the caller is allowed to make the write r.

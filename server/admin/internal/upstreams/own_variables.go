@@ -124,17 +124,17 @@ func (s *upstreamSave) storeVariables(stored *record.Credential, retained []stri
 	if err != nil {
 		return "", err
 	}
-	content := ownsecret.VariablesCredential(s.given.Variables)
-	content.Variables = append(content.Variables, retained...)
+	before, _ := s.h.Sealer.OpenVariables(stored) // keepValues reports the error if a value is retained
+	values := make(map[string]string)
+	for _, variable := range retained {
+		values[variable] = before[variable]
+	}
+	maps.Copy(values, s.given.Variables)
+	content := ownsecret.VariablesCredential(values, stored.Variables...)
 	if len(retained) > 0 {
 		content.KeepFrom = []string{stored.Name}
 	}
-	values, _ := s.h.Sealer.OpenVariables(stored) // on error, they differ
-	unchanged := name == stored.Name && len(content.Variables) == len(values)
-	for variable, value := range s.given.Variables {
-		current, ok := values[variable]
-		unchanged = unchanged && ok && current == value
-	}
+	unchanged := name == stored.Name && maps.Equal(before, values)
 	s.p.Restated = append(s.p.Restated, name)
 	return name, atField(variablesPath, s.store(name, content, unchanged))
 }

@@ -81,31 +81,33 @@ func (s *upstreamSave) secrets(ctx context.Context, c *adminapi.Client, old, spe
 	return secrets, err
 }
 
-// send makes the request of put. If the node needs a confirmation to disconnect accounts, send shows the
-// consequences and asks for it.
+// send makes the request of put. It repeats the request with each confirmation that the node needs and the user gives.
 func (s *upstreamSave) send(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec, secrets *adminapi.UpstreamSecrets, ifRevision uint64) (adminapi.Receipt, adminapi.Info, error) {
 	r, err := s.request(old, spec, secrets, ifRevision)
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
 	receipt, info, err := putUpstream(ctx, c, r, s.changesProgram() || s.newCommand)
-	if fault.Of(err) != fault.Conflict || secrets.Disconnect {
+	if err == nil {
+		return receipt, info, nil
+	}
+	details := fault.As(err).Details
+	switch {
+	case details[adminapi.DetailMoves] != "" && spec.Package != "" && s.force && !s.movesSecrets:
+		s.app.Note("warning: --force gives the stored secrets and any users' files of %s to %s", s.alias, spec.Package)
+		s.movesSecrets = true
+	case details[adminapi.DetailDisconnects] != "" && !secrets.Disconnect:
+		secrets.Disconnect = true
+		if confirmed, err := s.request(old, spec, secrets, ifRevision); err == nil {
+			_, _ = s.app.PreviewChange(ctx, c, confirmed) // the change itself reports any error
+		}
+		if err := s.confirmDisconnect(details[adminapi.DetailDisconnects]); err != nil {
+			return receipt, info, err
+		}
+	default:
 		return receipt, info, err
 	}
-	changed := fault.As(err).Details[adminapi.DetailDisconnects]
-	if changed == "" {
-		return receipt, info, err
-	}
-	secrets.Disconnect = true
-	r, err = s.request(old, spec, secrets, ifRevision)
-	if err != nil {
-		return receipt, info, err
-	}
-	_, _ = s.app.PreviewChange(ctx, c, r) // the change itself reports any error
-	if err := s.confirmDisconnect(changed); err != nil {
-		return receipt, info, err
-	}
-	return c.PutUpstream(ctx, r)
+	return s.send(ctx, c, old, spec, secrets, ifRevision)
 }
 
 // confirmDisconnect asks whether the change of a setting may disconnect all accounts.
@@ -130,7 +132,7 @@ func (s *upstreamSave) request(old, spec *adminapi.UpstreamSpec, secrets *admina
 	r.WriteOptions = cli.IdempotentWrite()
 	r.IfMatch = ifRevision
 	r.NewRevision = s.newRevision
-	r.MoveCredentials = s.force && spec.Package != ""
+	r.MoveCredentials = s.movesSecrets
 	if s.keep && len(spec.Operations) > 0 { // a patch omits unchanged operations, so their digest must stay
 		body.OperationsDigest = old.OperationsDigest
 	}
