@@ -36,11 +36,10 @@ var textReaders = map[string]string{
 	"server/upstreams/upstream/internal/httpclient/malformed.go:IsMalformed": "net/http",
 
 	// Our text in formats that have nothing else.
-	"cmd/mcpraft/internal/command/dev/dev.go:runDev":     "the output of a node's process",
-	"server/adminapi/error.go:explainOlderRelease":       "released nodes",
-	"server/admin/internal/operation/write.go:rejection": "a Raft outcome",
-	"server/admin/internal/sessions/session.go:hideID":   "a Raft outcome, from which it removes a secret",
-	"server/upstreams/catalog/backoff.go:recordedDelay":  "a stored listing",
+	"cmd/mcpraft/internal/command/dev/dev.go:runDev":    "the output of a node's process",
+	"server/adminapi/error.go:explainOlderRelease":      "released nodes",
+	"server/admin/internal/sessions/session.go:hideID":  "a Raft outcome, from which it removes a secret",
+	"server/upstreams/catalog/backoff.go:recordedDelay": "a stored listing",
 
 	// Layout that shows every word, however the text is worded.
 	"cmd/mcpraft/internal/cli/document.go:Refused":          "any error, in which it marks the paths from the details",
