@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -61,7 +60,7 @@ func (p *applier) planAccess(kinds []*objects.Kind) error {
 		return change.locate(err)
 	}
 	for _, note := range response.Notes {
-		p.Warn("%s", strings.TrimPrefix(note, "warning: "))
+		p.Warn("%s", note)
 	}
 	for _, w := range change.written {
 		if err := p.compare(w.d, w.old); err != nil {

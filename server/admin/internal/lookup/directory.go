@@ -157,5 +157,5 @@ func (n *Resolver) LockoutWarning(user record.Principal) string {
 		return ""
 	}
 	reason, next := c.Lockout(nil).Explain(n.ShortID(user))
-	return "warning: the token is denied, because " + reason + "; " + next
+	return "the token is denied, because " + reason + "; " + next
 }

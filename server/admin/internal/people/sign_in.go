@@ -110,7 +110,9 @@ func (h *Handlers) signOut(ctx context.Context, c *operation.Call, r *adminapi.S
 	if r.ID == "" {
 		result.Ended = uint64(len(live))
 		if n, err := h.Names.NewResolver(ctx, c); err == nil {
-			result.Note = n.UnknownUserWarning(record.UserOf(*user).String(), "sign out", "")
+			if warning := n.UnknownUserWarning(record.UserOf(*user).String(), "sign out", ""); warning != "" {
+				result.Note = "warning: " + warning
+			}
 		}
 		err = c.Proposer(&info)(ctx, &fsm.SignOutUser{User: *user, All: r.All})
 		for i := 0; i < len(former) && err == nil; i++ {

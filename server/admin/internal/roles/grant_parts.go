@@ -130,7 +130,7 @@ func (d *proposedChange) warnOutlasted(old, more record.Grant) {
 	for _, text := range on {
 		revoke = append(revoke, "--on", text)
 	}
-	d.warn(fmt.Sprintf("warning: %s already has the role %s on %s %s, and retains that access; to end it earlier, first run: %s",
+	d.caution(fmt.Sprintf("%s already has the role %s on %s %s, and retains that access; to end it earlier, first run: %s",
 		subject, old.Role, operation.AbbreviateList(on), until, shell.Join(revoke...)))
 }
 

@@ -1,8 +1,6 @@
 package roles
 
 import (
-	"strings"
-
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -25,7 +23,7 @@ func (q *permissionQuery) identify(as *adminapi.Somebody) (id *identity, err err
 		if id.who, id.caller, err = resolveCaller(q.Resolver, as); err != nil {
 			return nil, err
 		}
-		id.warning = strings.TrimPrefix(q.UnknownUserWarning(id.who, "apply to", "--as"), "warning: ")
+		id.warning = q.UnknownUserWarning(id.who, "apply to", "--as")
 	} else if q.act.Remote = q.Call.Remote; id.caller.Limited { // the user can have other permissions
 		id.who = operation.TokenNamed(id.caller.Token).String()
 	}

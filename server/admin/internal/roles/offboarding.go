@@ -35,7 +35,7 @@ func (d *proposedChange) staysOffboarded(subject string) (offboarded bool, err e
 		return err
 	})
 	if offboarded {
-		d.warn("warning: " + StaysOffboardedWarning(d.resolver.Short(subject)))
+		d.caution(StaysOffboardedWarning(d.resolver.Short(subject)))
 	}
 	return offboarded, err
 }

@@ -172,8 +172,16 @@ func (d *proposedChange) warnUnknownNames(names, resources []string) {
 // warnUnknownUser suggests only a better subject, because a command would lack the other terms of the request.
 func (d *proposedChange) warnUnknownUser(subject, effect string) {
 	if len(d.warnings) < operation.MaxWarnings {
-		d.warn(d.resolver.UnknownUserWarning(subject, effect, ""))
+		d.caution(d.resolver.UnknownUserWarning(subject, effect, ""))
 	}
+}
+
+// caution adds a note that is labeled as a warning. A plan labels its warnings itself.
+func (d *proposedChange) caution(text string) {
+	if text != "" && d.Plan == nil {
+		text = "warning: " + text
+	}
+	d.warn(text)
 }
 
 func (d *proposedChange) warn(text string) {
@@ -311,7 +319,7 @@ func (d *proposedChange) warnUnverified(subject string) bool {
 		return err
 	})
 	if len(ids) > 0 {
-		d.warn(fmt.Sprintf("warning: the address %s is not verified, so the block stops %s only while that is the user's address; to be certain, also block the ID", s.Name, operation.AbbreviateList(ids)))
+		d.caution(fmt.Sprintf("the address %s is not verified, so the block stops %s only while that is the user's address; to be certain, also block the ID", s.Name, operation.AbbreviateList(ids)))
 	}
 	return len(ids) > 0
 }
@@ -500,7 +508,7 @@ func (d *proposedChange) clearDeactivation(subject string, isBlocked bool) (deac
 			d.change("deactivation of "+subject, struct{}{}, nil)
 		}
 	case isBlocked:
-		d.warn("warning: the user still has no access, because " + reason)
+		d.caution("the user still has no access, because " + reason)
 	default:
 		return true, fault.New(fault.Conflict, "cannot unblock: %s", reason).WithHint("reactivate the user at the identity provider")
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -103,7 +102,7 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	c.AwaitIndex(ctx, info.Index)
 	return adminapi.CreatedToken{
 		Name: r.Name, Token: secret.Text, Expires: adminapi.TimeOf(token.Expires.Time()), Revision: outcome.Revision,
-		Warning: strings.TrimPrefix(cmp.Or(warning, caveat), "warning: "),
+		Warning: cmp.Or(warning, caveat),
 	}, info, nil
 }
 

@@ -142,7 +142,7 @@ func (h *Handlers) declareToken(ctx context.Context, c *operation.Call, r *admin
 		t.Owned = false
 	}
 	if warning = cmp.Or(warning, caveat); warning != "" {
-		objects.PlanOf(c).Warn("token %s: %s", t.Name, strings.TrimPrefix(warning, "warning: "))
+		objects.PlanOf(c).Warn("token %s: %s", t.Name, warning)
 	}
 	switch limit := c.TokenExpiry(); {
 	case bytes.Equal(t.Hash, old.Hash) && adminapi.TimeAt(old.Expires) == expires:

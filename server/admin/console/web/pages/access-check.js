@@ -50,7 +50,7 @@ export function Check() {
 		<${Code} text=${command('mcpraft', 'auth', 'can-i', permission, on, ...(subject ? ['--as', subject] : []), ...(group ? ['--group', group] : []))} />
 		<div class="row"><button class="btn primary" disabled=${busy}>Check access</button></div>
 		${error && html`<${ErrorBanner} error=${error} />`}
-		${result?.warning && html`<${Banner} tone="warn" title="Warning:">${plain(result.warning.replace(/^warning: /, ''))}<//>`}
+		${result?.warning && html`<${Banner} tone="warn" title="Warning:">${plain(result.warning)}<//>`}
 		${result && html`<${Result} of=${result} />
 			${result.provisioning && html`${!result.provisioning.denied && html`<${Standing} of=${result.provisioning} />`}<${Facts} of=${[
 				['Directory', sentence(result.provisioning.state)], ['Groups', html`<${Groups} issuer=${parseSubject(result.who).issuer} of=${result.provisioning} />`],
