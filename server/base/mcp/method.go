@@ -132,6 +132,10 @@ const (
 	// same cluster.
 	MetaCluster = "io.github.mcpraft/cluster"
 
+	// MetaApproval describes the approval of a call, in its result or in the progress that it reports
+	// while it is held.
+	MetaApproval = "io.github.mcpraft/approval"
+
 	// MetaSessions names a session backend. In initialize params it is the backend that is
 	// sufficient for the client, and in the result it is the backend that the session uses.
 	MetaSessions = "io.github.mcpraft/sessions"

@@ -68,7 +68,10 @@ func (c *callLoop) awaitDecision(ctx context.Context, sink upstream.Sink, h *app
 	token := mcp.Meta(c.to.Request().Params(), "progressToken")
 	for n := 0; h.State == record.ApprovalPending && ctx.Err() == nil && time.Now().Before(until); n++ {
 		if token != nil && !c.r.mirrorsStream(c.q) { // progress must increase, also when the upstream starts to report its own
-			sink.Notification(mcp.Notification(mcp.Progress, fmt.Appendf(nil, `{"progressToken":%s,"progress":%g,"message":"Waiting for approval %v"}`, token, float64(n)/1e6, h.ID)))
+			params := fmt.Appendf(nil, `{"progressToken":%s,"progress":%g,"message":"Waiting for approval %v"}`, token, float64(n)/1e6, h.ID)
+			pending := fmt.Appendf(nil, `{"id":"%v","state":"pending"}`, h.ID)
+			params = mcp.WithField(params, pending, "_meta", mcp.MetaApproval)
+			sink.Notification(mcp.Notification(mcp.Progress, params))
 		}
 		waiting, cancel := context.WithTimeout(ctx, min(heldProgressEvery, time.Until(until)))
 		h = c.r.dispatcher.AwaitDecision(waiting, h)
@@ -81,7 +84,7 @@ func (c *callLoop) awaitDecision(ctx context.Context, sink upstream.Sink, h *app
 // outcomes unchanged.
 func heldResponse(to *dispatch.Target, answer *mcp.Message, err error) (*mcp.Message, error) {
 	if h, ok := errors.AsType[*approval.Held](err); ok {
-		return mcp.Answer(to.Request().ID(), mcp.WithField(mcp.ToolError(h.Error()), h.Meta(), "_meta", approval.MetaKey)), nil
+		return mcp.Answer(to.Request().ID(), mcp.WithField(mcp.ToolError(h.Error()), h.Meta(), "_meta", mcp.MetaApproval)), nil
 	}
 	return answer, err
 }

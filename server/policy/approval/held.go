@@ -12,9 +12,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
-// MetaKey is the member of _meta that describes the approval of a call that was not executed.
-const MetaKey = "io.github.mcpraft/approval"
-
 const timeLayout = "2006-01-02 15:04:05 UTC"
 
 // A Held is the error for a call whose approval is pending or has ended. Its text is for the client.
@@ -114,7 +111,7 @@ func (h *Held) reason() string {
 	return ""
 }
 
-// Meta returns the value for MetaKey.
+// Meta returns the value for mcp.MetaApproval.
 func (h *Held) Meta() []byte {
 	meta := struct {
 		ID      string `json:"id"`

@@ -115,7 +115,7 @@ func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
 func markRepeated(m *mcp.Message, id record.ApprovalID) *mcp.Message {
 	// The notice must start with guardrail.RepeatNotice to survive truncation.
 	notice := fmt.Sprintf("This is the result of your earlier, identical call (approval %v). The tool did not run again. Calling again requests a new approval.", id)
-	return WithNotice(m, notice, MetaKey, fmt.Appendf(nil, `{"id":"%v","state":"used","repeated":true}`, id))
+	return WithNotice(m, notice, mcp.MetaApproval, fmt.Appendf(nil, `{"id":"%v","state":"used","repeated":true}`, id))
 }
 
 // WithNotice appends notice to the response to a tool call. A result also gets meta under key in _meta.

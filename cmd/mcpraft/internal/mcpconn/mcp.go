@@ -365,8 +365,8 @@ func ClientConfig(a *cli.App) mcpclient.Config {
 func printNotification(a *cli.App, method string, params []byte) {
 	switch method {
 	case mcp.Progress:
-		if message := cli.JSONString(params, "message"); strings.HasPrefix(message, "Waiting for approval ") { // its number means nothing
-			a.Note("%s", message)
+		if mcp.Meta(params, mcp.MetaApproval) != nil { // the number of a held call means nothing
+			a.Note("%s", cli.JSONString(params, "message"))
 			return
 		}
 		line := string(mcp.Field(params, "progress"))
