@@ -14,4 +14,12 @@ type CallSummary struct {
 	Cause    string `json:"cause,omitempty"`     // AuditDetails.Cause, or the closest match for an older event
 	Summary  string `json:"summary,omitempty"`   // Why the call failed. The wording can change.
 	NextStep string `json:"next_step,omitempty"` // can end with a command, after "run: "
+	Command  string `json:"command,omitempty"`   // the command at the end of NextStep
+
+	// Step names the action of Command. The only value is `record_errors`. Later releases can add values.
+	Step string `json:"step,omitempty"`
 }
+
+// StepRecordErrors is the CallSummary.Step whose command makes the audit log record the server's
+// error messages.
+const StepRecordErrors = "record_errors"

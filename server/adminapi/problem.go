@@ -27,6 +27,8 @@ type Problem struct {
 	Detail string `cbor:"10,keyasint,omitempty" json:"detail,omitempty"`
 	// Step names the action that NextStep describes, like the detail step of an error.
 	Step string `cbor:"11,keyasint,omitempty" json:"step,omitempty"`
+	// Command is the command at the end of NextStep. Only the entries of Upstream.Attention have it.
+	Command string `cbor:"12,keyasint,omitempty" json:"command,omitempty"`
 }
 
 // Values of Problem.Level.

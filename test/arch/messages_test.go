@@ -42,9 +42,8 @@ var textReaders = map[string]string{
 	"server/upstreams/catalog/backoff.go:recordedDelay": "a stored listing",
 
 	// Layout that shows every word, however the text is worded.
-	"cmd/mcpraft/internal/cli/document.go:Refused":          "any error, in which it marks the paths from the details",
-	"cmd/mcpraft/internal/command/access/calls.go:drawCall": "a next step, whose command gets its own line",
-	"server/observability/auditstore/verify.go:advance":     "any error, from which it removes a known file name",
+	"cmd/mcpraft/internal/cli/document.go:Refused":      "any error, in which it marks the paths from the details",
+	"server/observability/auditstore/verify.go:advance": "any error, from which it removes a known file name",
 
 	// Our own wording. Do not add to this group.
 	"cmd/mcpraft/trial/client.go:reason":        "any error, which it shortens to count similar errors",
@@ -162,9 +161,6 @@ func hasWords(e ast.Expr) bool {
 	return ok && literal.Kind == token.STRING && strings.ContainsFunc(literal.Value, unicode.IsLetter)
 }
 
-// scriptReaders lists the console's scripts that split a next step at its command, only to format the command.
-var scriptReaders = []string{"pages/call.js", "pages/server.js"}
-
 // scriptInspection matches JavaScript that applies a method of strings, or a regular expression, to the text of an error.
 var scriptInspection = regexp.MustCompile(
 	`(\b(message|original|next_step)|\.hint|\bp\.text)( \?\? ''\))?\??\.(includes|startsWith|endsWith|indexOf|match|matchAll|search|replace|replaceAll|split)\(` +
@@ -176,7 +172,7 @@ func TestTheConsoleInspectsNoMessages(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if !strings.HasSuffix(path, ".js") || strings.HasPrefix(path, "vendor/") || slices.Contains(scriptReaders, path) {
+		if !strings.HasSuffix(path, ".js") || strings.HasPrefix(path, "vendor/") {
 			return nil
 		}
 		script, err := fs.ReadFile(web, path)

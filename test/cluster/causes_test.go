@@ -379,8 +379,7 @@ func (c *faultyCluster) followAdvice(t *testing.T, commands map[string]bool) {
 	for _, denial := range []string{"", "role", "scope", "block", "token", "approval"} {
 		call := callcause.Call{Outcome: "refused", Cause: callcause.Denied, Denial: denial, User: user, Action: record.MayCallTools, Resource: "tool/crm/good"}
 		_, next := call.Explain()
-		_, command, _ := strings.Cut(next, "run: mcpraft ")
-		commands[command] = true
+		commands[strings.TrimPrefix(next.Command, "mcpraft ")] = true
 	}
 	c.WriteFile("FILE", "- {on: [server/crm], errors: text}\n")
 	placeholders := strings.NewReplacer("'", "", ": Bearer ", ":", "--server-ca FILE", "--server-ca "+filepath.Join(c.Dir, "untrusted.crt"))

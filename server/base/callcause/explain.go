@@ -80,10 +80,10 @@ func (c *Call) Status() string {
 }
 
 // Explain returns why c failed, and what an operator can do. Both are empty if c succeeded.
-func (c *Call) Explain() (sentence, next string) {
+func (c *Call) Explain() (sentence string, next Step) {
 	t := c.text()
 	if c.HasMessage && t.next == readMessage {
-		t.next = "Read the server's message. To see its other errors, run: mcpraft calls ls --on server/{alias} --cause errors"
+		t.next = "Read the server's message. To see its other errors, {run} mcpraft calls ls --on server/{alias} --cause errors"
 	}
 	return c.fill(t.sentence, cmp.Or(c.statusStep(), t.next))
 }
@@ -104,7 +104,8 @@ func (c *Call) statusStep() string {
 // ExplainToCaller is like Explain, but returns what the caller can do.
 func (c *Call) ExplainToCaller() (sentence, next string) {
 	t := c.text()
-	return c.fill(t.sentence, t.own)
+	sentence, step := c.fill(t.sentence, t.own)
+	return sentence, step.String()
 }
 
 // httpFailure returns the upstream's HTTP status if that is why c failed, and otherwise 0.
@@ -148,12 +149,17 @@ func (c *Call) text() text {
 	}
 }
 
-func (c *Call) fill(sentence, next string) (string, string) {
+func (c *Call) fill(sentence, next string) (string, Step) {
 	if sentence == "" {
-		return "", ""
+		return "", Step{}
 	}
+	step := Step{Advice: next}
+	if lead, command, ok := strings.Cut(next, " {run} "); ok {
+		step = Run(lead, command)
+	}
+	step.RecordsErrors = next == readMessage
 	if c.Outcome == "lost" {
-		next = mayHaveRun + next
+		step.Advice = mayHaveRun + step.Advice
 	}
 	if code := c.Code(); c.Unlisted() && code != Unavailable && code != UnknownName {
 		sentence += ", so its {kind}s are unknown"
@@ -178,7 +184,9 @@ func (c *Call) fill(sentence, next string) (string, string) {
 		"{guardrail_name}", c.Guardrail,
 		"{approval}", named("show ", c.Approval, "ls"),
 	)
-	return r.Replace(sentence), r.Replace(next)
+	step.Advice = r.Replace(step.Advice)
+	step.Command = r.Replace(step.Command)
+	return r.Replace(sentence), step
 }
 
 func named(prefix, name, otherwise string) string {

@@ -15,7 +15,7 @@ type Outage struct {
 }
 
 const (
-	listFailures = "To list the failed calls, run: mcpraft calls ls --on server/{alias} --failed"
+	listFailures = "To list the failed calls, {run} mcpraft calls ls --on server/{alias} --failed"
 	readLog      = "Read the server's log, and check the services that it depends on. " + listFailures
 )
 
@@ -31,12 +31,12 @@ var outageSteps = map[string]string{
 	ConnectionLost: "Check whether the server crashes, or whether a proxy closes its connections. " + listFailures,
 	Unavailable:    "For the server's state, " + showServer,
 	LoginRequired:  "The server rejects the tokens of connected accounts. To check the scopes and the provider, " + showServer,
-	Timeout:        "Check whether the server hangs. If its tools need more time, run: mcpraft upstreams set {alias} --request-timeout 1h",
-	Internal:       "Search the node's log for the error, and report a bug. To read the log, run: mcpraft logs {node}",
+	Timeout:        "Check whether the server hangs. If its tools need more time, {run} mcpraft upstreams set {alias} --request-timeout 1h",
+	Internal:       "Search the node's log for the error, and report a bug. To read the log, {run} mcpraft logs {node}",
 }
 
 // Explain returns why the requests fail, and what an operator can do.
-func (o Outage) Explain() (sentence, next string) {
+func (o Outage) Explain() (string, Step) {
 	t, known := table[o.Cause]
 	statusStep := o.statusStep()
 	if o.Cause == Canceled {
@@ -50,11 +50,12 @@ func (o Outage) Explain() (sentence, next string) {
 	}
 	replaced := outageSteps[o.Cause]
 	logged := o.Cause == "" || o.Cause == RPCError || o.Cause == ToolError || General(o.Cause) == BadResponse
+	var next string
 	switch {
 	case o.InClients:
 		next = checkClient
 	case o.Target != "":
-		next = "If you trust the new address, run: mcpraft upstreams set {alias} --url " + o.Target
+		next = "If you trust the new address, {run} mcpraft upstreams set {alias} --url " + o.Target
 	case statusStep != "":
 		next = statusStep
 	case o.Process && logged:
@@ -73,6 +74,6 @@ func (o Outage) Explain() (sentence, next string) {
 }
 
 // ProviderStep returns the next step if the logins or token refreshes of a server fail.
-func ProviderStep(alias string) string {
-	return "Check the provider's status, and the gateway's client there. To see the provider and the client, run: mcpraft upstreams show " + alias
+func ProviderStep(alias string) Step {
+	return Run("Check the provider's status, and the gateway's client there. To see the provider and the client,", "mcpraft upstreams show "+alias)
 }

@@ -41,19 +41,19 @@ type Request struct {
 }
 
 const (
-	userFailures  = "To see the user's other failures, run: mcpraft calls ls --failed --user {user}"
+	userFailures  = "To see the user's other failures, {run} mcpraft calls ls --failed --user {user}"
 	correctClient = "The client received the details. Correct or update the client. " + userFailures
-	renewToken    = "A user must sign in again, and an API token must be replaced. To list the API tokens, run: mcpraft token ls"
+	renewToken    = "A user must sign in again, and an API token must be replaced. To list the API tokens, {run} mcpraft token ls"
 )
 
 var rejections = map[string]text{
 	Challenge:      {sentence: "The client was asked to sign in, or to refresh its token", next: noToken.next},
 	TokenExpired:   {sentence: "The token has expired", next: renewToken},
 	TokenRevoked:   {sentence: "The token was revoked, or its sign-in has ended", next: renewToken},
-	TokenStopped:   {sentence: "The API token has stopped, because {creator} is blocked or deactivated", next: "If a service still needs the token, become its creator, and give the service the new secret. To do so, run: mcpraft token rotate {token}"},
+	TokenStopped:   {sentence: "The API token has stopped, because {creator} is blocked or deactivated", next: "If a service still needs the token, become its creator, and give the service the new secret. To do so, {run} mcpraft token rotate {token}"},
 	ForeignOrigin:  {sentence: "The request came from a web page whose origin is not allowed", next: "The client received the origin. If you trust it, add it to mcp.allowed_origins on every node."},
 	ForeignHost:    {sentence: "The Host header does not name this machine", next: "Connect to 127.0.0.1 or localhost. Behind a proxy, set auth.public_url on node {node}."},
-	Firewall:       {sentence: "The firewall denies the client's address", next: "To see the rules, run: mcpraft firewall show"},
+	Firewall:       {sentence: "The firewall denies the client's address", next: "To see the rules, {run} mcpraft firewall show"},
 	UnknownPath:    {sentence: "The node serves nothing at this path", next: "Correct the client's URL. It must end in /mcp or /servers/NAME/mcp. A path that ends in /sse needs mcp.sse: true."},
 	UnknownSession: {sentence: "The session has ended, or belongs to another user or endpoint", next: "The client must open a new session. Reconnect the client if it does not. " + userFailures},
 	UnknownVersion: {sentence: "The client's protocol version is missing or not supported", next: correctClient},
@@ -75,19 +75,21 @@ var invalidRequests = map[string]text{
 }
 
 var (
-	noToken      = text{sentence: "The request had no valid token", next: "A client with OAuth signs in after this response. For another client, run: mcpraft token create NAME"}
-	unknownToken = text{sentence: "The API token is revoked, incomplete or from another cluster", next: "Give the client a current token. To list the API tokens, run: mcpraft token ls"}
-	nodeFull     = text{sentence: "The node had no capacity for the request", next: "The client can retry. For the limit that is reached, run: mcpraft status"}
-	noRole       = text{sentence: "No role allows this request", next: "Grant the user a role on the server. To see who has which role, run: mcpraft auth review"}
+	noToken      = text{sentence: "The request had no valid token", next: "A client with OAuth signs in after this response. For another client, {run} mcpraft token create NAME"}
+	unknownToken = text{sentence: "The API token is revoked, incomplete or from another cluster", next: "Give the client a current token. To list the API tokens, {run} mcpraft token ls"}
+	nodeFull     = text{sentence: "The node had no capacity for the request", next: "The client can retry. For the limit that is reached, {run} mcpraft status"}
+	noRole       = text{sentence: "No role allows this request", next: "Grant the user a role on the server. To see who has which role, {run} mcpraft auth review"}
 )
 
 // Explain is like [Call.Explain], but also explains the errors of tokens, transports and sessions.
-func (r *Request) Explain() (sentence, next string) {
+func (r *Request) Explain() (sentence string, next Step) {
 	if t := r.rejection(); t.sentence != "" {
 		return r.fill(t.sentence, t.next)
 	}
-	if sentence, next = r.Call.Explain(); !r.IsCall { // only --failed lists such requests
-		sentence, next = strings.Replace(sentence, " call", " request", 1), strings.Replace(next, "calls ls ", "calls ls --failed ", 1)
+	sentence, next = r.Call.Explain()
+	if !r.IsCall { // only --failed lists such requests
+		sentence = strings.Replace(sentence, " call", " request", 1)
+		next.Command = strings.Replace(next.Command, "calls ls ", "calls ls --failed ", 1)
 	}
 	return sentence, next
 }

@@ -32,9 +32,16 @@ func SummarizeWith(view *fsm.View, row *adminapi.AuditRow) {
 	}
 	row.Call = &adminapi.CallSummary{Name: name, Server: c.Server, Node: c.Node, Cause: c.Code()}
 	row.Call.Status = currentStatus(view, &c.Call)
-	row.Call.Summary, row.Call.NextStep = c.Explain()
+	summary, next := c.Explain()
 	if row.Details.Reason == fallsBack {
-		row.Call.Summary, row.Call.NextStep = fallbackSummary, fallbackStep
+		summary = fallbackSummary
+		next = callcause.Step{Advice: fallbackStep}
+	}
+	row.Call.Summary = summary
+	row.Call.NextStep = next.String()
+	row.Call.Command = next.Command
+	if next.RecordsErrors {
+		row.Call.Step = adminapi.StepRecordErrors
 	}
 }
 

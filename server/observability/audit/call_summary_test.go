@@ -49,3 +49,19 @@ func TestAdviceForADeniedTokenChecksTheToken(t *testing.T) {
 		}
 	}
 }
+
+func TestSummaryNamesItsCommandAndStep(t *testing.T) {
+	for _, test := range []struct{ recorded, command, step string }{
+		{"", "mcpraft audit settings --record-errors crm", adminapi.StepRecordErrors},
+		{"no customer", "mcpraft calls ls --on server/crm --cause errors", ""},
+	} {
+		row := adminapi.AuditRow{Action: record.MayCallTools, ResourceType: "tool", ResourceID: "crm/get"}
+		row.Details.Cause = callcause.ToolError
+		row.Details.ErrorText = test.recorded
+		Summarize(&row)
+		got := row.Call
+		if got.Command != test.command || got.Step != test.step || !strings.HasSuffix(got.NextStep, ", run: "+test.command) {
+			t.Errorf("got %+v, want the command %q and the step %q", got, test.command, test.step)
+		}
+	}
+}

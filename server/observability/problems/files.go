@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 )
 
 // ofFiles returns a problem for each node whose files of u are not served.
@@ -30,7 +31,9 @@ func ofFiles(u *adminapi.Upstream) (list []adminapi.Problem) {
 		problem.Level = adminapi.ProblemFail
 		problem.Kind = adminapi.ProblemUpstreamFiles
 		problem.Node = f.Node
-		problem.NextStep = fmt.Sprintf("%s. To list them, run: mcpraft upstreams files %s --node %s", remedy, u.Alias, f.Node)
+		next := callcause.Run(remedy+". To list them,", "mcpraft upstreams files "+u.Alias+" --node "+f.Node)
+		problem.NextStep = next.String()
+		problem.Command = next.Command
 		list = append(list, problem)
 	}
 	return list

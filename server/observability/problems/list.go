@@ -30,15 +30,16 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 	if u.Disabled {
 		return nil
 	}
-	add := func(level, kind, code, state, detail, next string) {
+	add := func(level, kind, code, state, detail string, next callcause.Step) {
 		problem := adminapi.UpstreamProblem(u.Alias, state, detail)
 		problem.Level = level
 		problem.Kind = kind
 		problem.Cause = callcause.General(code)
-		problem.NextStep = next
+		problem.NextStep = next.String()
+		problem.Command = next.Command
 		list = append(list, problem)
 	}
-	warn := func(kind, next, state, format string, args ...any) {
+	warn := func(kind string, next callcause.Step, state, format string, args ...any) {
 		add(adminapi.ProblemWarn, kind, "", state, fmt.Sprintf(format, args...), next)
 	}
 	var verdicts [activities]verdict
@@ -87,13 +88,14 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 		failed, _ = lastMinute(steady, nil)
 	}
 	if len(list) == 0 && failed > 0 && 10*failed >= of {
-		warn(adminapi.ProblemUpstreamErrors, "For their causes, run: mcpraft calls ls --on server/"+u.Alias+" --failed", "has errors", "%d in the last minute", failed)
+		warn(adminapi.ProblemUpstreamErrors, callcause.Run("For their causes,", "mcpraft calls ls --on server/"+u.Alias+" --failed"), "has errors", "%d in the last minute", failed)
 	}
 	if len(list) > 0 {
 		u.RecentErrors = uint64(failed)
 	}
 
-	show, c := "For details, run: mcpraft upstreams show "+u.Alias, cmp.Or(u.Catalogue, new(adminapi.Catalogue))
+	show := callcause.Run("For details,", "mcpraft upstreams show "+u.Alias)
+	c := cmp.Or(u.Catalogue, new(adminapi.Catalogue))
 	part, _ := u.FailingPart()
 	switch state, _ := u.StateOf(); state {
 	case adminapi.UpstreamNeedsLogin:
@@ -108,25 +110,29 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded", "%s", c.Error)
 	}
 	if e.NoTools && len(list) == 0 {
-		warn(adminapi.ProblemUpstreamDegraded, "Check the server's configuration and credential, and then run: mcpraft upstreams refresh "+u.Alias, "is degraded", "it lists no tools")
+		next := callcause.Run("Check the server's configuration and credential, and then", "mcpraft upstreams refresh "+u.Alias)
+		warn(adminapi.ProblemUpstreamDegraded, next, "is degraded", "it lists no tools")
 	}
 	for _, n := range cmp.Or(u.Installation, new(adminapi.Installation)).Nodes {
 		if n.Problem != "" && n.Problem != record.Installing {
-			warn(adminapi.ProblemUpstreamDegraded, "Correct that on the node, which tries again by itself. "+show, "is degraded", "node %s cannot install its package: %s", n.Node, n.Problem)
+			next := callcause.Run("Correct that on the node, which tries again by itself. For details,", show.Command)
+			warn(adminapi.ProblemUpstreamDegraded, next, "is degraded", "node %s cannot install its package: %s", n.Node, n.Problem)
 		}
 	}
 	if c.Truncated {
 		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded", "it lists more items than the gateway accepts")
 	}
 	if t := c.FirstWithheld; t != nil {
-		warn(adminapi.ProblemUpstreamOverride, "Change the override, or hide these tools. To list them, run: mcpraft tools ls "+u.Alias+" --all",
+		next := callcause.Run("Change the override, or hide these tools. To list them,", "mcpraft tools ls "+u.Alias+" --all")
+		warn(adminapi.ProblemUpstreamOverride, next,
 			fmt.Sprintf("has tools that an override withholds (%d), such as %s", c.OverrideWithholds, t.Name), "%s", t.Reason)
 	}
 	if len(e.Waiting) > 0 {
-		next := fmt.Sprintf("Read the changes with mcpraft tools review %s, and update the rules that should apply. Then run: mcpraft tools approve %[1]s %s", u.Alias, shell.Operands(e.Waiting[0]))
+		lead := fmt.Sprintf("Read the changes with mcpraft tools review %s, and update the rules that should apply. Then", u.Alias)
+		next := callcause.Run(lead, "mcpraft tools approve "+u.Alias+" "+shell.Operands(e.Waiting[0]))
 		warn(adminapi.ProblemUpstreamReview, next, "needs review", "tools wait for approval (%d), such as %s, because a rule could miss a new name or a lost argument", len(e.Waiting), e.Waiting[0])
 	} else if n := c.Unapproved; n > 0 { // a rejected definition stays held, but has had its review
-		warn(adminapi.ProblemUpstreamReview, "To review them, run: mcpraft tools review "+u.Alias, "needs review", "new or changed definitions (%d)", n)
+		warn(adminapi.ProblemUpstreamReview, callcause.Run("To review them,", "mcpraft tools review "+u.Alias), "needs review", "new or changed definitions (%d)", n)
 		if c.Held == 0 { // they are already in use
 			list[len(list)-1].Level = adminapi.ProblemNotice
 		}

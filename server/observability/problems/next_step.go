@@ -12,16 +12,16 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 )
 
-func loginStep(u *adminapi.Upstream) string {
-	step := "To connect an account, run: mcpraft upstreams login " + u.Alias
+func loginStep(u *adminapi.Upstream) callcause.Step {
+	step := callcause.Run("To connect an account,", "mcpraft upstreams login "+u.Alias)
 	if isPersonal(u) {
-		step += " --catalog"
+		step.Command += " --catalog"
 	}
 	return step
 }
 
 // explain returns the cause of a failure at u, and the next step.
-func explain(u *adminapi.Upstream, o Outcome) (sentence, next string) {
+func explain(u *adminapi.Upstream, o Outcome) (sentence string, next callcause.Step) {
 	switch {
 	case o.Activity >= Logins:
 		return "The reason: " + o.Reason, callcause.ProviderStep(u.Alias)
@@ -38,24 +38,24 @@ func explain(u *adminapi.Upstream, o Outcome) (sentence, next string) {
 	return sentence, cmp.Or(settingStep(u, o), next)
 }
 
-// settingStep returns the next step for a failure that a setting of u explains, or "".
-func settingStep(u *adminapi.Upstream, o Outcome) string {
-	set := "run: mcpraft upstreams set " + u.Alias
+// settingStep returns the next step for a failure that a setting of u explains, or the zero Step.
+func settingStep(u *adminapi.Upstream, o Outcome) callcause.Step {
+	set := "mcpraft upstreams set " + u.Alias
 	noEndpoint := o.Cause == callcause.NotMCP || o.Cause == callcause.HTTPStatus && (o.Status == http.StatusNotFound || o.Status == http.StatusMethodNotAllowed)
 	rejected := o.Cause == callcause.CredentialRejected || o.Cause == callcause.ToolError && o.Status == http.StatusUnauthorized
 	switch at, err := url.Parse(u.URL); {
 	case o.Cause == callcause.UnsupportedVersion && u.ProtocolVersion != "":
-		return "The protocol version is pinned. To detect it, " + set + " --protocol-version auto"
+		return callcause.Run("The protocol version is pinned. To detect it,", set+" --protocol-version auto")
 	case o.Cause == callcause.SessionsLost && u.Balance == record.BalanceDNS:
-		return "To use a name that resolves to the replicas themselves, " + set + " --url URL"
+		return callcause.Run("To use a name that resolves to the replicas themselves,", set+" --url URL")
 	case o.Cause == callcause.SessionsLost && u.Balance == record.BalanceURLs:
-		return "To give each replica its own URL, " + set + " --url URL --fallback-url URL"
+		return callcause.Run("To give each replica its own URL,", set+" --url URL --fallback-url URL")
 	case rejected && u.SecretRef != "":
-		return "Check what upstreams.secrets." + u.SecretRef + " allows, or replace it on every node. Then run: mcpraft upstreams test " + u.Alias
+		return callcause.Run("Check what upstreams.secrets."+u.SecretRef+" allows, or replace it on every node. Then", "mcpraft upstreams test "+u.Alias)
 	case rejected && u.Login == nil && u.Credential != "":
-		return "Replace the credential, or check what it allows. To see it, run: mcpraft credentials show " + u.Credential
+		return callcause.Run("Replace the credential, or check what it allows. To see it,", "mcpraft credentials show "+u.Credential)
 	case noEndpoint && o.Activity != Calls && err == nil && at.Host != "" && at.Fragment == "" && strings.Trim(at.Path, "/") == "" && u.Transport != record.TransportTCP: // a fragment marks a redacted URL
-		return "Most servers respond at /mcp. If this server does, and no proxy or sign-in page is in front of it, " + set + " --url " + shell.Quote(at.JoinPath("mcp").String())
+		return callcause.Run("Most servers respond at /mcp. If this server does, and no proxy or sign-in page is in front of it,", set+" --url "+shell.Quote(at.JoinPath("mcp").String()))
 	}
-	return ""
+	return callcause.Step{}
 }

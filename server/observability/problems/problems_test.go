@@ -227,7 +227,7 @@ func TestEveryCauseHasANextStep(t *testing.T) {
 		}
 		for _, a := range []Activity{Calls, Connections} {
 			sentence, next := explain(&adminapi.Upstream{Alias: "crm"}, Outcome{Activity: a, Cause: code})
-			if sentence == "" || !strings.Contains(next, "run: mcpraft ") || strings.Contains(sentence+next, "{") {
+			if sentence == "" || !strings.HasPrefix(next.Command, "mcpraft ") || strings.Contains(sentence+next.String(), "{") {
 				t.Errorf("%s: %q, %q", code, sentence, next)
 			}
 		}
@@ -246,7 +246,7 @@ func TestNextStepFollowsTheSettings(t *testing.T) {
 		"--url http://crm.example/mcp": {adminapi.UpstreamSpec{URL: "http://crm.example"}, Outcome{Activity: Connections, Cause: callcause.HTTPStatus, Status: 404}},
 		"the API's base URL":           {adminapi.UpstreamSpec{URL: "http://crm.example"}, Outcome{Cause: callcause.ToolError, Status: 404}},
 	} {
-		if _, next := explain(&adminapi.Upstream{Alias: "crm", UpstreamSpec: test.UpstreamSpec}, test.Outcome); !strings.Contains(next, want) {
+		if _, next := explain(&adminapi.Upstream{Alias: "crm", UpstreamSpec: test.UpstreamSpec}, test.Outcome); !strings.Contains(next.String(), want) {
 			t.Errorf("the next step is %q, want %q", next, want)
 		}
 	}

@@ -188,9 +188,12 @@ func drawCall(p *cli.Page, r *adminapi.AuditRow) {
 		p.Line("")
 		p.GuardrailDecisions(d.Guardrails)
 	}
-	if text, command, ok := strings.Cut(c.NextStep, "run: "); ok {
-		p.Line("\n%srun:\n  %s", text, command)
-	} else if text != "" {
-		p.Line("\n%s", text)
+	if c.NextStep == "" {
+		return
+	}
+	adviceLength := max(0, len(c.NextStep)-len(c.Command))
+	p.Line("\n%s", strings.TrimSpace(c.NextStep[:adviceLength]))
+	if c.Command != "" {
+		p.Line("  %s", c.Command)
 	}
 }

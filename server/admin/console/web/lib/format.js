@@ -138,3 +138,8 @@ export function clientName(id = '', label = names.get(`client:${id}`)) {
 	const name = label?.endsWith(` (${id})`) ? label.slice(0, -` (${id})`.length) : label;
 	return plain(name || id.replace(/^(dcr:[0-9a-f]{8})[0-9a-f]+$/, '$1…'));
 }
+
+/** adviceOf returns a next step without the command at its end. @param {{next_step?: string, command?: string}} explained */
+export function adviceOf({ next_step: step = '', command = '' }) {
+	return step.slice(0, step.length - command.length).trimEnd();
+}

@@ -2,7 +2,7 @@
 import { html, useEffect, useRef } from '../lib/html.js';
 import { call as request, can } from '../lib/api.js';
 import { callsHref, senderOf } from '../lib/calls.js';
-import { clientName, command, latency, plain, sentence } from '../lib/format.js';
+import { adviceOf, clientName, command, latency, plain, sentence } from '../lib/format.js';
 import { decisionText } from '../lib/guardrails.js';
 import { href } from '../lib/route.js';
 import { denialText } from '../lib/traffic.js';
@@ -56,11 +56,10 @@ const recordErrorsAction = (server) => ({ label: 'Record error messages', needs:
 
 /** @param {{of: API.AuditRow}} props */
 function Explanation({ of: { call, details } }) {
-	const [, text, run] = /^(.*?run:) (.*)$/s.exec(call.next_step) ?? ['', call.next_step];
 	return html`<div class="pad stack">
-		<${Banner} tone=${toneOf(call)} title="${plain(call.summary)}.">${plain(text)}<//>
-		${run && html`<${Code} label="next step" text=${run} />`}
-		${run?.includes('--record-errors') && !ownerOf('audit') && html`<div class="row"><${Button} action=${recordErrorsAction(call.server)} /></div>`}
+		<${Banner} tone=${toneOf(call)} title="${plain(call.summary)}.">${plain(adviceOf(call))}<//>
+		${call.command && html`<${Code} label="next step" text=${call.command} />`}
+		${call.step === 'record_errors' && !ownerOf('audit') && html`<div class="row"><${Button} action=${recordErrorsAction(call.server)} /></div>`}
 		${details.error_text && html`<div class="field"><span>Message from the server</span><${Code} label="message" text=${details.error_text} />
 			<small>Recorded because an audit rule sets <code>errors: text</code>.</small></div>`}
 	</div>`;

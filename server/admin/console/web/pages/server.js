@@ -4,7 +4,7 @@ import { can, get, path } from '../lib/api.js';
 import { callsHref } from '../lib/calls.js';
 import { apiText } from '../lib/cluster.js';
 import { useData } from '../lib/data.js';
-import { duration, number, plain, plural, relative, sentence } from '../lib/format.js';
+import { adviceOf, duration, number, plain, plural, relative, sentence } from '../lib/format.js';
 import { useMetrics } from '../lib/metrics.js';
 import { href, redirect, useQuery } from '../lib/route.js';
 import { addressOf, authMethods, authOf, inClients, launchLine, statusOf, toolCount, transports } from '../lib/servers.js';
@@ -84,9 +84,8 @@ function StatusBanner({ server: u }) {
 	};
 	return u.attention.map((p) => {
 		const part = partsOf(p);
-		const [advice, command] = (p.next_step ?? '').split(/(?<=run:) /);
 		return html`<${Banner} tone=${part.tone} icon=${part.icon} title="${sentence(part.state.replace(/^is /, ''))}${p.kind === 'upstream_down' ? began : ''}.">
-			${sentence(part.reason, [u.alias])}. ${advice} ${command && html`<code>${command}</code>`}${' '}
+			${sentence(part.reason, [u.alias])}. ${adviceOf(p)} ${p.command && html`<code>${p.command}</code>`}${' '}
 			${u.state === 'needs login' ? html`<${Button} action=${loginAction(u)} />` : shortcuts[p.kind]}<//>`;
 	});
 }
