@@ -159,8 +159,8 @@ func TestExactlyThePredictedCallsAreDenied(t *testing.T) {
 			edit("virtual desk", "# desk"),
 			companyFile + "\nblock - " + `{"subject":"client:corp#app-c"}`,
 			companyFile + "\nblock - " + `{"subject":"email:corp#a@example.org"}`,
-			edit(`HASH"`, `HASH","roles":[{"role":"staff"}]`),
 			edit("token ci", "# ci"),
+			edit(`HASH"`, `HASH","roles":[{"role":"staff"}]`), // last, because a token cannot lose its only role
 		} {
 			check(companyFile, file, 0)
 		}
