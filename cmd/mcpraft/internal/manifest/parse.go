@@ -34,9 +34,9 @@ type Set struct {
 
 // Parse returns the documents in files. A file without documents is an error, because it is more
 // likely truncated than meant to be empty.
-func Parse(files []File) (*Set, error) { return parse(new(Set), files) }
+func Parse(files []File) (*Set, error) { return parseInto(new(Set), files) }
 
-func parse(s *Set, files []File) (*Set, error) {
+func parseInto(s *Set, files []File) (*Set, error) {
 	kinds := adminapi.DocumentKinds()
 	for _, f := range files {
 		nodes, err := strictyaml.ParseAll(f.Data)

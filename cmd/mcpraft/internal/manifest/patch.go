@@ -8,7 +8,7 @@ import (
 )
 
 // ParsePatches is like Parse, for documents whose specs are JSON merge patches. Only a node can validate them.
-func ParsePatches(files []File) (*Set, error) { return parse(&Set{patches: true}, files) }
+func ParsePatches(files []File) (*Set, error) { return parseInto(&Set{patches: true}, files) }
 
 // addPatch adds d, which lacks its spec.
 func (s *Set) addPatch(kind adminapi.DocumentKind, d adminapi.Document, spec *strictyaml.Node) error {
