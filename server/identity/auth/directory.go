@@ -189,13 +189,11 @@ func (a *Auth) checkRequire(g *grant) error {
 
 func (i *Issuer) errRequire(c *exchange.Caller) *fault.Error {
 	return fault.New(fault.Unauthenticated, "invalid token: this gateway does not admit the account %s at %s", c.Principal.Subject, i.Name).
-		WithStep(fault.StepConfigure).
 		WithHint("use your organization's account, or ask an administrator to check auth.issuers.%s.require", i.Name)
 }
 
 func (i *Issuer) errLoginRequire(c *exchange.Caller) *fault.Error {
 	return fault.New(fault.Forbidden, "the account %s at %s is not allowed to sign in to this gateway", c.Principal.Subject, i.Name).
-		WithStep(fault.StepConfigure).
 		WithHint("use your organization's account, or ask an administrator to check auth.issuers.%s.login.require", i.Name)
 }
 
