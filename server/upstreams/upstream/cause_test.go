@@ -10,7 +10,7 @@ import (
 )
 
 func TestConnectCauseNamesTheFix(t *testing.T) {
-	asked := &site{siteState: new(siteState), up: &upstream{common: new(common)}}
+	asked := &site{siteState: new(siteState), up: &upstream{common: &common{ups: new(Upstreams)}}}
 	asked.certificateRequested.Store(true)
 	for want, err := range map[string]error{
 		callcause.ProxyFailed:       &httpclient.ProxyError{Err: new(net.DNSError)},
