@@ -44,7 +44,7 @@ const DetailQuote = "quotes_upstream"
 
 // DetailAdvice is the detail of a fault that holds its hint without the advice to retry. Clients do
 // not receive it.
-const DetailAdvice = "advice"
+const DetailAdvice = "lasting_advice"
 
 // DetailTooLarge is the detail of a fault that is set if an upstream's response exceeds the size limit.
 const DetailTooLarge = "response_too_large"
