@@ -134,7 +134,7 @@ func tokenRecord(spec *adminapi.TokenSpec, issuers map[string]string) (t record.
 // storeToken adds the roles of r to t, authorizes t and stores it. A token whose secret is not new
 // retains its creators, so that blocking them still disables it.
 func (h *Handlers) storeToken(ctx context.Context, c *operation.Call, r *adminapi.CreateTokenRequest, t *record.Token, newSecret bool) (fsm.Outcome, adminapi.Info, error) {
-	err := h.authorizeToken(ctx, c, t, r.Roles)
+	err := h.authorizeToken(ctx, c, t, r.Roles, r.IfMatch != 0)
 	if err == nil {
 		err = h.checkCallerFacts(ctx, c, t, newSecret)
 	}
@@ -230,8 +230,8 @@ func planDeclaresRole(n *lookup.Resolver, name string) bool {
 }
 
 // authorizeToken adds roles to t. It returns an error unless the caller is allowed to give all
-// roles of t and to create tokens for t's user.
-func (h *Handlers) authorizeToken(ctx context.Context, c *operation.Call, t *record.Token, roles []adminapi.HeldRole) error {
+// roles of t and to create tokens for t's user. replaces is false if an existing token is a conflict.
+func (h *Handlers) authorizeToken(ctx context.Context, c *operation.Call, t *record.Token, roles []adminapi.HeldRole, replaces bool) error {
 	policy, _, err := c.Rules(ctx, adminapi.ReadOptions{})
 	if err != nil {
 		return err
@@ -249,8 +249,10 @@ func (h *Handlers) authorizeToken(ctx context.Context, c *operation.Call, t *rec
 		held.BuiltIn = policy.IsBuiltInApprover(held.Role) && !planDeclaresRole(terms, held.Role)
 		t.Roles = append(t.Roles, held)
 	}
-	if err := checkStaysRestricted(ctx, c, t, roles); err != nil {
-		return err
+	if replaces {
+		if err := checkStaysRestricted(ctx, c, t, roles); err != nil {
+			return err
+		}
 	}
 	for _, held := range tokenRoles(t) {
 		if err := cmp.Or(mayGive(c, policy, held), roleExists(terms, policy, held.Role), mayGiveUntil(c, held.Role, t.Expires)); err != nil {
@@ -284,7 +286,7 @@ func (h *Handlers) putTokenRoles(ctx context.Context, c *operation.Call, r *admi
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
 	token.Roles = nil
-	if err := h.authorizeToken(ctx, c, &token, r.Roles); err != nil {
+	if err := h.authorizeToken(ctx, c, &token, r.Roles, true); err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
 	put := &fsm.PutToken{Token: token, IfRevision: cmp.Or(r.IfMatch, token.Revision)}

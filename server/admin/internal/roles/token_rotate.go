@@ -75,7 +75,7 @@ func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *admin
 		renewal, _ = h.Tokens.VerifyToken(&t, r.Secret) // a secret that cannot be verified counts as new
 	}
 	t.Hash, t.KeyID, t.Declared = secret.Hash, secret.KeyID, false
-	if err := h.authorizeToken(ctx, c, &t, nil); err != nil {
+	if err := h.authorizeToken(ctx, c, &t, nil, true); err != nil {
 		return t, false, err
 	}
 	if err := h.checkCallerFacts(ctx, c, &t, true); err != nil {
