@@ -179,7 +179,7 @@ type HidingRule struct {
 	// It can also be a tool name at /mcp.
 	Of string `json:"of" title:"Tools"`
 
-	// Shows tools that an earlier rule hides.
+	// Show tools that an earlier rule hides.
 	Show bool `json:"show,omitempty" title:"Show"`
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
 // TestHeldUpgradeCanBeUndone holds the version on nodes of the previous release, upgrades them, offboards a user,
@@ -41,7 +42,9 @@ func TestHeldUpgradeCanBeUndone(t *testing.T) {
 		}
 	}
 	alice := corpToken(t, secret, "alice", "mcp", time.Hour)
-	c.MustAll("upstreams add demo "+fakes.StartCounted(t).URL+"/mcp", "audit settings --calls", "guardrails put once --on tool/demo/echo --action once")
+	for _, line := range []string{"upstreams add demo " + fakes.StartCounted(t).URL + "/mcp", "audit settings --calls", "guardrails put once --on tool/demo/echo --action once"} {
+		procs.RunProgram(c, nil, old, append(strings.Fields(line), "--addr", c.Nodes[0].Admin, "--token", c.Token)...)
+	}
 	fixture.AwaitListed(c, 1)
 	held := fmt.Sprint("held at ", fsm.MinVersion)
 	c.Says(0, "cluster version hold", held)

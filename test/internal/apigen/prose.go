@@ -97,7 +97,8 @@ func isPlainWord(before, word, after, own string) bool {
 	}
 	next, _, _ := strings.Cut(strings.TrimPrefix(after, " "), " ")
 	if word == own {
-		isSubject := strings.HasSuffix(next, "s") || next == "and" || next == ","
+		isVerb := strings.HasSuffix(next, "s") && next != "tools"
+		isSubject := isVerb || next == "and" || next == ","
 		return !isSubject
 	}
 	return !slices.Contains([]string{"is", "has", "holds"}, next)
