@@ -40,6 +40,10 @@ linters:
         # These change their receiver and return it.
         - (*github.com/mcpraft/mcpraft/internal/fault.Error).WithDetail
         - (*github.com/mcpraft/mcpraft/internal/fault.Error).WithHint
+        - (*github.com/mcpraft/mcpraft/internal/fault.Error).WithReason
+        - (*github.com/mcpraft/mcpraft/internal/fault.Error).WithStep
+        - (*github.com/mcpraft/mcpraft/internal/fault.Error).WithFields
+        - (*github.com/mcpraft/mcpraft/internal/fault.Error).AtField
         - (*github.com/mcpraft/mcpraft/internal/net/frame.Conn).Close
         - os.Remove
         - (*net/http.ResponseController).Flush

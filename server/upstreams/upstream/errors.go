@@ -179,7 +179,7 @@ func (up *upstream) withConnectAdvice(e *fault.Error, err error) *fault.Error {
 	e.Hint = up.connectFailureHint(err)
 	temporary := errors.Is(err, httpclient.ErrDialQueue) || errors.Is(err, errReplicaRemoved)
 	if !temporary {
-		withLastingHint(e)
+		e = withLastingHint(e)
 	}
 	if rejected, ok := errors.AsType[*outbound.RefusedAddressError](err); ok && rejected.Private {
 		e.WithStep(fault.StepConfigure)

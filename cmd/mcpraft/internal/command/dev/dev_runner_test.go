@@ -17,7 +17,7 @@ func TestDevAllowsPackagesUnlessTheUserDefinesARunner(t *testing.T) {
 		"upstreams: {commands: {own: {packages: [npm:notes]}}}": {"own"},
 	} {
 		home := openHome(t, t.TempDir(), 1)
-		defer home.Close()
+		t.Cleanup(func() { _ = home.Close() })
 		home.plan = freePlan(t, 1)
 		files := []string{home.configFile("dev-1")}
 		if overrides != "" {
