@@ -4,7 +4,7 @@ import "github.com/mcpraft/mcpraft/fsm/record"
 
 // A CacheRule enables caching for some results of an upstream.
 type CacheRule struct {
-	What string `cbor:"1,keyasint" json:"what" title:"Result type" enum:"tool,resource,lists"` // tool, resource or lists
+	What string `cbor:"1,keyasint" json:"what" title:"Result type" enum:"tool,resource,lists"`
 
 	// The tool name or resource URI at the server, which can contain the wildcard *.
 	//

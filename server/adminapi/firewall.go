@@ -15,7 +15,7 @@ const (
 
 // A FirewallRule allows or denies matching connections.
 type FirewallRule struct {
-	Protocol string `cbor:"1,keyasint" json:"protocol" title:"Protocol" enum:"tcp,udp,icmp"` // tcp, udp or icmp
+	Protocol string `cbor:"1,keyasint" json:"protocol" title:"Protocol" enum:"tcp,udp,icmp"`
 
 	// An address or a prefix, such as 10.1.0.0/16; empty matches any address.
 	Source string `cbor:"2,keyasint,omitempty" json:"source,omitempty" title:"Source"`
@@ -27,7 +27,7 @@ type FirewallRule struct {
 	// for UDP.
 	Port string `cbor:"4,keyasint,omitempty" json:"port,omitempty" title:"Port"`
 
-	Action string `cbor:"5,keyasint" json:"action" title:"Action" enum:"allow,deny"` // allow or deny
+	Action string `cbor:"5,keyasint" json:"action" title:"Action" enum:"allow,deny"`
 
 	// At most 64 characters.
 	Comment string `cbor:"6,keyasint,omitempty" json:"comment,omitempty" title:"Comment" schema:"maxLength=64"`
