@@ -29,6 +29,7 @@ func (m *Manager) Predict(s Setup, old *record.Credential) (record.Credential, e
 		gainsScopes := len(union(c.Scopes, s.Scopes)) > len(c.Scopes)
 		if gainsScopes && l.Registration == record.RegistrationDynamic { // a client is registered for its scopes
 			c.ClientID = Undiscovered
+			l.Generation = 0 // it is not a renewal, which would retain the accounts
 		}
 		c.Scopes = union(s.Scopes)
 	}
