@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -54,7 +55,7 @@ func TestARotatedKeyKeepsItsNameAndOutlastsAnApply(t *testing.T) {
 		c.Says(0, apply)
 
 		c.Says(5, "upstreams set crm --header X-Api-Key:second", "managed by")
-		c.Says(5, "upstreams set named --header Authorization:second --force", "would bring back", "credentials add token")
+		c.Says(5, "upstreams set named --header Authorization:second --force", "would bring back", "credentials add token --header Authorization")
 		c.Says(0, "upstreams set crm --header x-api-key:second --force")
 		owners, _, err := c.Client().Owners(t.Context(), new(adminapi.OwnersRequest))
 		if err != nil {
@@ -66,6 +67,8 @@ func TestARotatedKeyKeepsItsNameAndOutlastsAnApply(t *testing.T) {
 			}
 		}
 		c.Says(0, apply)
+		c.Says(0, "upstreams set crm --header X-Added:forced --force")
+		c.Says(0, apply, "reverts a forced change")
 		c.Says(0, "upstreams refresh crm")
 		log.await(t, "/mcp", "X-Api-Key:second X-Site:north")
 		c.Says(3, "credentials show header-crm")
@@ -150,6 +153,28 @@ func TestARotationLeavesTheKeyOfAnotherUpstream(t *testing.T) {
 		log.await(t, "/crm", "X-Api-Key:second")
 		log.await(t, "/other", "X-Api-Key:first")
 		c.Says(3, "credentials show header2-crm")
+	})
+}
+
+func TestANewScopeListsTheAccountsThatItDisconnects(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := startHeaderCluster(t)
+		var p *oauthtest.Provider
+		_, issuer := serveLogged(t, func(address string) http.Handler {
+			p = oauthtest.NewProvider(address, time.Hour)
+			return p
+		})
+		_, address := serveLogged(t, func(address string) http.Handler {
+			return oauthtest.NewServer(address, issuer, p.Verify, oauthtest.Streamable(true))
+		})
+		c.Says(0, "upstreams add crm "+address+"/mcp --login personal --wait 0")
+		c.User("alice").Connect("crm")
+		r := &adminapi.PutUpstreamRequest{Alias: "crm"}
+		r.Patch = `{"secrets":{"login":{"scopes":["another"]},"disconnect":true}}`
+		preview, _, err := c.Client().PreviewChange(t.Context(), r)
+		if err != nil || len(preview.Consequences) == 0 || preview.Consequences[0].Effect != adminapi.EffectAccountsDisconnected {
+			t.Errorf("the preview is %+v, %v", preview, err)
+		}
 	})
 }
 

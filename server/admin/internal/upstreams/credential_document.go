@@ -3,6 +3,7 @@ package upstreams
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -84,6 +85,8 @@ func putCredentialDocument(p *objects.Planner, d *objects.Document, old *objects
 	switch {
 	case spec.KeepSecret && old == nil:
 		return fault.New(fault.Invalid, "keep_secret is set, but the cluster has no secret to keep").WithHint("replace keep_secret with value_file or value_env")
+	case spec.KeepSecret && keepsOnlyStoredLines(&spec.CredentialSpec, objects.RecordOf[record.Credential](old)):
+		r.KeepFrom = []string{d.Name}
 	case spec.KeepSecret && !IsDiscovered(&spec.CredentialSpec): // a login keeps its secret only for the same client and provider
 		return fault.New(fault.Invalid, "cannot change the credential with keep_secret, because the change could send the secret elsewhere").
 			WithHint("replace keep_secret with value_file or value_env")
@@ -99,6 +102,18 @@ func putCredentialDocument(p *objects.Planner, d *objects.Document, old *objects
 		e.Hint = "to disconnect them, add --force, or set login.disconnect in the document"
 	}
 	return err
+}
+
+// keepsOnlyStoredLines reports whether spec has only headers or variables that stored has too, as after a forced
+// command has added one. Each value then goes where it went before.
+func keepsOnlyStoredLines(spec *adminapi.CredentialSpec, stored *record.Credential) bool {
+	hasLines := spec.Kind == record.CredentialHeader || spec.Kind == record.CredentialVariables
+	if !hasLines || spec.Kind != stored.Kind {
+		return false
+	}
+	storedNames := record.HeaderNames(lineNames(stored.Header, stored.Variables))
+	isNew := func(name string) bool { return !slices.Contains(storedNames, name) }
+	return !slices.ContainsFunc(record.HeaderNames(lineNames(spec.Header, spec.Variables)), isNew)
 }
 
 // completeLogin fills in the settings of a login that follow from the upstream that uses it.

@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -261,10 +262,28 @@ func (s *upstreamSave) checkDeclaredKey() error {
 		}
 		if stored.Name != "" && !stored.HasConnections() {
 			return rejection("the credential "+stored.Name).
-				WithHint("replace that credential: run mcpraft credentials add %s --if-revision %d --force, with its settings and --value-file FILE", stored.Name, stored.Revision)
+				WithHint("%s", replaceHint(&stored))
 		}
 	}
 	return nil
+}
+
+// replaceHint returns the next step for a credential whose values the request for an upstream cannot change.
+func replaceHint(c *record.Credential) string {
+	command := []string{"mcpraft", "credentials", "add", c.Name}
+	switch c.Kind {
+	case record.CredentialHeader:
+		for _, name := range record.HeaderNames(c.Header) {
+			command = append(command, "--header", name)
+		}
+	case record.CredentialVariables:
+		for _, name := range c.Variables {
+			command = append(command, "--variable", name)
+		}
+	default:
+		return fmt.Sprintf("replace that credential with mcpraft credentials add --if-revision %d --force; to see its settings, run: mcpraft credentials show %s", c.Revision, c.Name)
+	}
+	return fmt.Sprintf("write all of its values to FILE, one per line, and run: %s --value-file FILE --if-revision %d --force", shell.Join(command...), c.Revision)
 }
 
 // authorize checks that the caller is allowed to make the write r.

@@ -94,7 +94,7 @@ func (s *upstreamSave) planVariables() error {
 	case len(given) == 0 && len(retained) == len(stored.Variables):
 		return nil
 	case *field != "" && !s.isOwn(ownsecret.Variables, *field):
-		return s.checkForeignVariables(*field)
+		return s.checkForeignVariables(*field, stored.Revision)
 	case len(given)+len(retained) == 0:
 		*field = ""
 		return nil
@@ -105,13 +105,14 @@ func (s *upstreamSave) planVariables() error {
 }
 
 // checkForeignVariables rejects a change of the variables in a credential that an administrator maintains separately.
-func (s *upstreamSave) checkForeignVariables(credential string) error {
+func (s *upstreamSave) checkForeignVariables(credential string, revision uint64) error {
 	names := slices.Concat(slices.Sorted(maps.Keys(s.given.Variables)), s.given.RemoveVariables)
 	if len(names) == 0 {
 		return nil
 	}
 	return fault.New(fault.Invalid, "cannot seal the variables %s: %s takes its variables from credential %s", strings.Join(names, ", "), s.next.Alias, credential).
-		WithHint("store all of them with mcpraft credentials add %s --variable NAME --value-file FILE, and refer to a secret in an argument as '${NAME}'", credential).
+		WithHint("store all of them with mcpraft credentials add %s --variable NAME --value-file FILE --if-revision %d, and add --force if files declare it; "+
+			"refer to a secret in an argument as '${NAME}'", credential, revision).
 		AtField(variablesPath)
 }
 
