@@ -21,6 +21,11 @@ type VersionGate struct {
 // version in kinds instead. Only tests that simulate a newer release modify VersionGates.
 var VersionGates = []VersionGate{
 	{SinglePlansSince, "the plan of a single request", isSinglePlan},
+	{HoldersSince, "a holder other than a user's first", namesHolder},
+	{ConfirmationsSince, "the confirmation of a user's groups", confirmsGroups},
+	{NamedUsersSince, "a grant to a user without an identity provider", grantsToNamedUser},
+	{LastingReviewsSince, "a review that outlasts its upstream", hasLastingReview},
+	{ClockOffsetSince, "the offset of log time", recordsClockOffset},
 }
 
 func isSinglePlan(p *Proposal) bool {
