@@ -28,7 +28,7 @@ type ApplySpec struct {
 	Prune      bool       `json:"prune,omitempty"`                          // remove the owner's objects that no document declares; requires Owner
 	Adopt      bool       `json:"adopt,omitempty"`                          // take over objects that have no owner or another owner
 	AllowEmpty bool       `json:"allow_empty,omitempty"`                    // allow pruning all of the owner's objects
-	Force      bool       `json:"force,omitempty"`                          // allow a lockout, a reference to a missing server, disconnecting accounts, and moving credentials
+	Force      bool       `json:"force,omitempty"`                          // allow a lockout, a reference to a missing server, disconnecting accounts, moving credentials, and new names with stray spaces
 	DryRun     bool       `json:"dry_run,omitempty"`                        // return the plan without applying it
 	Plan       string     `json:"plan,omitempty"`                           // fail unless the plan has this digest
 

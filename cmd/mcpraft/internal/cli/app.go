@@ -20,9 +20,6 @@ const UnsetVariableHint = "check for an unset shell variable"
 // EmptyRemedy is the annotation of a flag that states what to do instead of giving it an empty value.
 const EmptyRemedy = "empty_remedy"
 
-// RetypeHint is the hint for a name that contains an unexpected character.
-const RetypeHint = "remove the character, or type the name again instead of pasting it"
-
 // An App holds the I/O streams, environment and global flags that all commands use. One App runs
 // one command line.
 type App struct {

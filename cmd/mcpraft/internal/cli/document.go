@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -84,20 +83,14 @@ func (d *Document) omit(a *App, parent *strictyaml.Node, e strictyaml.Entry) boo
 	return harmless
 }
 
-// namePath matches the paths of values that a rule compares exactly.
-var namePath = regexp.MustCompile(`\.(subject|(subjects|on|resources|scopes|fields|visible_to)\[\d+\])$`)
-
-// IsNamePath reports whether the value at a strictyaml path is a name that a rule compares exactly.
-func IsNamePath(path string) bool { return namePath.MatchString(path) }
-
 // CheckNames rejects a name with stray white space, unless the name is in stored.
 func (d *Document) CheckNames(stored map[string]bool) error {
 	for n := range d.root.All() {
-		if !namePath.MatchString(n.Path) || stored[n.Text] {
+		if !notation.IsNamePath(n.Path) || stored[n.Text] {
 			continue
 		}
 		if err := notation.CheckName(n.Text); err != nil {
-			return fault.New(fault.Invalid, "%s, line %d: invalid %s: %v", d.Path, n.Line, n.Path, err).WithHint("%s", RetypeHint)
+			return fault.New(fault.Invalid, "%s, line %d: invalid %s: %v", d.Path, n.Line, n.Path, err).WithHint("%s", notation.RetypeHint)
 		}
 	}
 	return nil

@@ -92,6 +92,9 @@ func PutFile(a *cli.App, cmd *cobra.Command, k *record.Kind, path string, ifRevi
 	return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 		err := cli.RetryConflicts(ifRevision, func() error {
 			old, _, _ := c.Object(ctx, k, d.Name, adminapi.ReadOptions{}) // if this fails, the write creates the object or fails
+			if err := set.CheckNames(old.Spec); err != nil {
+				return err
+			}
 			options := cli.IdempotentWrite()
 			options.IfMatch = cmp.Or(ifRevision, old.Revision)
 			return put(ctx, a, c, k, d.Name, d.Spec, options)

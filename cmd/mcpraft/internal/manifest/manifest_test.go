@@ -58,6 +58,15 @@ func TestSavedFormsReadTheSame(t *testing.T) {
 	}
 }
 
+// check validates text as apply --check does.
+func check(text string) error {
+	set, err := Parse([]File{{Name: "f.yaml", Data: []byte(text)}})
+	if err != nil {
+		return err
+	}
+	return set.CheckNames(nil)
+}
+
 func TestErrorsHaveTheFileAndLine(t *testing.T) {
 	bomb := []byte("kind: role\nspec:\n  a0: &a0 [xxxxxxxx, xxxxxxxx]\n")
 	for i := 1; i < 40; i++ {
@@ -78,7 +87,7 @@ func TestErrorsHaveTheFileAndLine(t *testing.T) {
 		"kind: grant\nspec: {subject: \"anyone\u00a0\", role: user}":              "line 2: invalid spec.subject",
 		"kind: credential\nname: c\nspec:\n  kind: header\n  secret: swordfish\n": "line 5: spec.secret is not allowed",
 	} {
-		_, err := parse(text)
+		err := check(text)
 		if err == nil {
 			t.Errorf("%q was accepted", text)
 		} else if got := err.Error() + "; " + fault.As(err).Hint; !strings.Contains(got, want) || !strings.HasPrefix(got, "f.yaml") || strings.Contains(got, "swordfish") {
@@ -188,7 +197,7 @@ func TestRewrittenDocumentsReadTheSame(t *testing.T) {
 		"kind: access\nspec:\n  mode:\u00a0open":      "U+00A0",
 		"kind: access\nspec:\n\u00a0\u00a0mode: open": "U+00A0",
 	} {
-		if _, err := parse(text); err == nil || !strings.Contains(err.Error()+fault.As(err).Hint, want) {
+		if err := check(text); err == nil || !strings.Contains(err.Error()+fault.As(err).Hint, want) {
 			t.Errorf("%q: error = %v, want %q", text, err, want)
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/text/notation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -29,6 +28,7 @@ var rules = strictyaml.Rules{
 type Set struct {
 	Documents []adminapi.Document
 	secrets   []secretRef
+	suspects  []suspectName
 	patches   bool // see ParsePatches
 }
 
@@ -118,9 +118,7 @@ func (s *Set) add(kinds []adminapi.DocumentKind, f *File, n *strictyaml.Node) er
 			return errorAt(node, "", "%s.%s is missing", node.Path, key)
 		}
 	}
-	if err := checkNames(node); err != nil {
-		return err
-	}
+	s.addSuspects(f, node)
 	if with, ok := spec.(adminapi.SecretSpec); ok {
 		if field, file, env := with.SecretSource(); file+env != "" {
 			line := cmp.Or(node.Get(field+"_file"), node.Get(field+"_env")).Line
@@ -136,19 +134,6 @@ func position(f *File, line int) string { return f.Name + ", line " + strconv.It
 
 func errorAt(n *strictyaml.Node, hint, format string, args ...any) error {
 	return &strictyaml.Error{Position: n.Position, Message: fmt.Sprintf(format, args...), Hint: hint}
-}
-
-// checkNames rejects stray white space in a name that a rule compares exactly.
-func checkNames(spec *strictyaml.Node) error {
-	for n := range spec.All() {
-		if strings.HasPrefix(n.Path, spec.Path+".operations[") { // an API chooses these keys
-			continue
-		}
-		if err := notation.CheckName(n.Text); err != nil && cli.IsNamePath(n.Path) {
-			return errorAt(n, cli.RetypeHint, "invalid %s: %v", n.Path, err)
-		}
-	}
-	return nil
 }
 
 // Format returns documents as a YAML stream.

@@ -18,9 +18,6 @@ func (s *Set) addPatch(kind adminapi.DocumentKind, d adminapi.Document, spec *st
 			return errorAt(n, "give a value, or write null to reset the field", "%s has no value", n.Path)
 		}
 	}
-	if err := checkNames(spec); err != nil {
-		return err
-	}
 	d.Spec = spec.LowerBooleans().AppendJSON(nil)
 	if with, ok := kind.New().(adminapi.SecretSpec); ok && json.Unmarshal(d.Spec, with) == nil {
 		if field, file, env := with.SecretSource(); file+env != "" {

@@ -196,9 +196,13 @@ func checkArguments(cmd *cobra.Command, exact bool) error {
 
 // checkName rejects a name that would silently match nothing.
 func checkName(cmd *cobra.Command, field, name string) error {
+	check := notation.CheckName
+	if field == "--group" {
+		check = notation.CheckBareName
+	}
 	var e *fault.Error
-	if err := notation.CheckName(name); err != nil {
-		e = fault.New(fault.Invalid, "invalid %s: %v", field, err).WithHint("%s", cli.RetypeHint)
+	if err := check(name); err != nil {
+		e = fault.New(fault.Invalid, "invalid %s: %v", field, err).WithHint("%s", notation.RetypeHint)
 	} else if commaJoinedNames.MatchString(name) {
 		e = fault.New(fault.Invalid, "invalid %s: %.80q would be one name, because a URI or a subject can contain commas", field, name).
 			WithHint("use a separate %s for each name", field)

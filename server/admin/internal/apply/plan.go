@@ -202,6 +202,9 @@ func (p *applier) compare(d *objects.Document, old *objects.Stored) error {
 	if d.Changed = switched || change.SecretChanged || !bytes.Equal(change.Before, change.After); !d.Changed {
 		return nil
 	}
+	if err := p.checkNewNames(&change); err != nil {
+		return err
+	}
 	if old == nil || change.SecretChanged {
 		p.Secrets = append(p.Secrets, []byte(secret))
 	}

@@ -64,7 +64,7 @@ func (p *applier) planAccess(kinds []*objects.Kind) error {
 	}
 	for _, w := range change.written {
 		if err := p.compare(w.d, w.old); err != nil {
-			return err
+			return w.d.Wrap(err)
 		}
 	}
 	return nil

@@ -347,7 +347,7 @@ matching rule applies. Define rules in a YAML or JSON file:
 				d.Harmless = func(key string, _ func(string) string) bool {
 					return key == "level" || key == "arguments" || key == "errors"
 				}
-				if err := d.Read(a, rules, MaxAccessFile, &to.Rules); err != nil {
+				if err := d.Decode(a, rules, MaxAccessFile, &to.Rules); err != nil {
 					return err
 				}
 			}
@@ -359,6 +359,9 @@ matching rule applies. Define rules in a YAML or JSON file:
 			fields.SetIf("usage", cli.TextIf(to.Usage != "default", to.Usage), changed("usage"))
 			fields.SetIf("rules", to.Rules, changed("rules"))
 			return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error {
+				if err := checkNewRuleNames(ctx, c, d); err != nil {
+					return err
+				}
 				if changed("record-errors") {
 					_, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: recordErrors})
 					if fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Invalid {
@@ -404,6 +407,22 @@ func patchAuditSettings(ctx context.Context, c *adminapi.Client, fields cli.Fiel
 	r.Patch = patch
 	_, _, err = c.PutAuditSettings(ctx, r)
 	return err
+}
+
+// checkNewRuleNames checks the names in d, which can be nil, that the audit rules do not have yet.
+func checkNewRuleNames(ctx context.Context, c *adminapi.Client, d *cli.Document) error {
+	if d == nil || d.CheckNames(nil) == nil {
+		return nil
+	}
+	stored, _, err := c.AuditSettings(ctx, &adminapi.AuditSettingsRequest{})
+	if err != nil {
+		return err
+	}
+	spec, err := json.Marshal(stored)
+	if err != nil {
+		return err
+	}
+	return d.CheckNames(notation.NamesIn(spec))
 }
 
 func drawAuditSettings(p *cli.Page, s *adminapi.AuditState) {

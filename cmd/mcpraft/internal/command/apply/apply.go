@@ -38,7 +38,7 @@ func (p *planFlags) add(cmd *cobra.Command) {
 	f.BoolVar(&p.Prune, "prune", false, "remove the owner's objects that the files do not declare; requires --owner")
 	f.BoolVar(&p.Adopt, "adopt", false, "take over objects that have no owner or another owner")
 	f.BoolVar(&p.AllowEmpty, "allow-empty", false, "allow --prune to remove all of the owner's objects")
-	f.BoolVar(&p.Force, "force", false, "allow locking yourself out, disconnecting accounts, sending stored keys to a new origin, and references to missing objects")
+	f.BoolVar(&p.Force, "force", false, "allow locking yourself out, disconnecting accounts, sending stored keys to a new origin, references to missing objects, and names with stray spaces")
 	f.BoolVar(&p.Patch, "patch", false, "change only the fields that the documents have, and no owner; null resets a field")
 	f.BoolVar(&p.Resume, "resume", false, "use the nodes' state directory in place of --file, to revert drift or to continue after a restore")
 }
@@ -141,6 +141,11 @@ func checkFiles(a *cli.App, cmd *cobra.Command, p *planFlags) error {
 	set, err := p.parse(a, cmd)
 	if err != nil {
 		return err
+	}
+	if !p.Force {
+		if err := set.CheckNames(nil); err != nil {
+			return err
+		}
 	}
 	if err := admin.CheckDocuments(set.Documents); err != nil {
 		return err
