@@ -31,6 +31,7 @@ func (s *Server) buildAdmin() {
 		SCIMGroups:        s.scimGroups(),
 		Binder:            s.binder(),
 		Standing:          s.staticTokens(),
+		SnapshotKeys:      s.c.SnapshotKeys,
 		Log:               s.c.Log,
 		Tracer:            s.tracer,
 		Registry:          s.registry,

@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -42,6 +43,8 @@ type Config struct {
 	TCPTLS   *tls.Config  // like MCPTLS
 
 	Certificates []certexpiry.Source // the certificate files whose expiry the server reports; each needs a distinct Setting
+
+	SnapshotKeys func(context.Context) (seal.Policy, error) // see admin.Config; nil leaves snapshots unencrypted
 
 	Auth        auth.Options        // authentication and the cluster's root keys
 	Keys        keymanager.Options  // key monitoring and reporting

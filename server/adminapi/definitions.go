@@ -813,7 +813,8 @@ var definitions = []definition{
 	// acknowledged before the request. With `consistency=any`, the node sends its local state and does not
 	// need a leader.
 	//
-	// The file is not encrypted, so the client must encrypt it if needed. Its format is specified in
+	// A node with `encryption.mode: encrypt` encrypts the file for the keys of its backups, and responds with
+	// 412 if none of them works. Other nodes send an unencrypted file. Its format is specified in
 	// docs/format/snapshot-file.md. The download has no time limit, but the client can pause for at most
 	// 30 seconds. After a failure, the node closes the connection and the partial file fails verification.
 	// A node serves two downloads at a time and responds to further requests with 503.

@@ -22,6 +22,9 @@ const StallTimeout = 30 * time.Second
 type SnapshotRequest struct {
 	ReadOptions
 	Compression string `query:"compression" enum:"zstd,none" schema:"default=zstd"` // zstd or none; empty means zstd
+
+	// Plain makes an encrypted node send an unencrypted file, for a client that encrypts it with another key.
+	Plain bool `query:"plain"`
 }
 
 // Snapshot streams a snapshot file to take, which must read it to the end. It tries the nodes in

@@ -107,6 +107,7 @@ func TestEveryRecoveryNamesRevocationsAndIsAudited(t *testing.T) {
 		"auth roles put old --on server/old", "auth roles put crm --on server/crm,server/hr", "auth grant old anyone", "auth grant crm anyone")
 	n.anchored()
 	taken := n.takeBackup()
+	n.run("snapshot save " + n.path("separate") + " --key-file " + n.keyFile("separate.keys"))
 	n.run("snapshot save "+n.path("snapshot"), "pitr label before")
 	stop()
 	if err := os.CopyFS(n.path("behind"), os.DirFS(n.path("data"))); err != nil {
@@ -136,7 +137,8 @@ func TestEveryRecoveryNamesRevocationsAndIsAudited(t *testing.T) {
 	if n.offline(&drill, "snapshot verify --level drill", n.path("snapshot")); drill.SealedValues == nil || *drill.SealedValues != 1 {
 		t.Errorf("the drill opened %v sealed values, want 1", drill.SealedValues)
 	}
-	fails(t, 4, "cannot open the key ring", slices.Concat([]string{"snapshot", "verify", "--level", "drill", n.path("snapshot")}, n.rootFile("other"))...)
+	verifySeparate := []string{"snapshot", "verify", "--level", "drill", n.path("separate"), "--key-file", n.path("separate.keys")}
+	fails(t, 4, "cannot open the key ring", slices.Concat(verifySeparate, n.rootFile("other"))...)
 
 	for _, command := range []string{
 		"pitr restore --to-label before", "snapshot restore --backup " + taken.ID, "snapshot restore " + n.path("snapshot"),

@@ -6,7 +6,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/snapshot"
@@ -20,15 +19,15 @@ const maxSaves = 2
 // snapshot sends the state as a snapshot file. There is no overall timeout, but the client must not
 // stall for longer than adminapi.StallTimeout.
 func (h *Handlers) snapshot(ctx context.Context, c *operation.Call, r *adminapi.SnapshotRequest) (none operation.Empty, info adminapi.Info, err error) {
-	policy, err := snapshotPolicy(r.Compression)
-	if err != nil {
-		return none, info, err
-	}
 	if !h.saves.TryTake(maxSaves) {
 		return none, info, fault.New(fault.Overloaded, "this node is already sending the maximum of %d snapshots", maxSaves).
 			WithHint("use another node, or try again later").After(time.Minute)
 	}
 	defer h.saves.Release()
+	policy, err := h.snapshotPolicy(ctx, r)
+	if err != nil {
+		return none, info, err
+	}
 	view, info, err := viewForSnapshot(ctx, c, r.ReadOptions)
 	if err != nil {
 		return none, info, err
@@ -53,14 +52,6 @@ func (h *Handlers) snapshot(ctx context.Context, c *operation.Call, r *adminapi.
 func (h *Handlers) origin(reason string) snapshot.Origin {
 	s := h.Observer.Status()
 	return snapshot.Origin{Creator: s.Node + " mcpraft " + s.Version, Reason: reason}
-}
-
-func snapshotPolicy(compression string) (seal.Policy, error) {
-	if compression == "" {
-		return seal.Policy{Compression: seal.Zstd}, nil
-	}
-	c, err := seal.ParseCompression(compression)
-	return seal.Policy{Compression: c}, err
 }
 
 // viewForSnapshot opens a view with a timeout that does not apply to the transfer.

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
@@ -30,6 +31,10 @@ type Config struct {
 	SCIMGroups  map[string]string  // the setting scim.groups of each issuer that uses SCIM, by ID
 	Binder      auth.Binder        // completes callers as authentication does
 	Standing    []record.Principal // holders of the tokens in the node's configuration; administrators regardless of the rules
+
+	// SnapshotKeys returns the cipher and the keys for a snapshot, or an error if nobody could open the
+	// result. It is nil if the node is not encrypted.
+	SnapshotKeys func(context.Context) (seal.Policy, error)
 
 	Directory Directory            // nil if this node has no state directory
 	Log       *logbuffer.Lines     // this node's recent log lines; nil if they are not retained

@@ -150,6 +150,9 @@ problem and exits with code 7. Each level includes the previous levels:
   drill   restore into a scratch directory, compare the digest with the cluster's,
           and decrypt every credential and other sealed value
 
+An encrypted file needs a key from --key-file, --kit or --config. Without these flags,
+the command tries the keys of this machine's node.
+
 Sealed values require a root key of the cluster: pass --config, --kit, or the cluster's
 key file as --key-file. Without a root key, the drill skips them and prints a note.`,
 		Example: `  mcpraft snapshot verify nightly.snapshot
@@ -165,6 +168,12 @@ key file as --key-file. Without a root key, the drill skips them and prints a no
 			ring, err := keys.ring()
 			if err != nil {
 				return err
+			}
+			if l != snapshot.LevelFiles {
+				ring, err = drill.ringFor(a, args[0], ring)
+				if err != nil {
+					return err
+				}
 			}
 			began := time.Now()
 			v := Verification{File: args[0], Level: string(l)}

@@ -20,7 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
 
-// A snapshotDrill holds the flags of snapshot verify that apply to level drill.
+// A snapshotDrill holds the flags of snapshot verify that select keys, or apply to level drill.
 type snapshotDrill struct {
 	scratch string
 	config  nodeconf.ConfigFlags
@@ -30,7 +30,16 @@ type snapshotDrill struct {
 func (d *snapshotDrill) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&d.scratch, "scratch", "", "scratch `DIRECTORY` for the drill (default: the system temporary directory)")
 	d.config.Add(cmd)
-	d.kit.Add(cmd, "`FILE` with the secret half of a recovery kit, to decrypt sealed values in a drill")
+	d.kit.Add(cmd, "`FILE` with the secret half of a recovery kit, to decrypt the snapshot and its sealed values")
+}
+
+// ringFor adds to given the keys that the flags provide for the file at path.
+func (d *snapshotDrill) ringFor(a *cli.App, path string, given seal.Ring) (seal.Ring, error) {
+	kit, err := d.kit.Open(a)
+	if err != nil {
+		return seal.Ring{}, err
+	}
+	return ringForFile(a, path, given.OpeningKit(kit), &d.config)
 }
 
 // run restores v.File into a scratch directory, opens its sealed values and completes v.
@@ -67,11 +76,10 @@ func (d *snapshotDrill) run(ctx context.Context, a *cli.App, ring seal.Ring, v *
 	return sealed
 }
 
-// rootKeys returns the keys that --config and --kit name.
+// rootKeys returns the keys that --config names.
 func (d *snapshotDrill) rootKeys(a *cli.App) (seal.Ring, error) {
-	kit, err := d.kit.Open(a)
-	if err != nil || !d.config.Given() {
-		return seal.Ring{}.OpeningKit(kit), err
+	if !d.config.Given() {
+		return seal.Ring{}, nil
 	}
 	loaded, err := d.config.Load(a)
 	if err != nil {
@@ -79,7 +87,7 @@ func (d *snapshotDrill) rootKeys(a *cli.App) (seal.Ring, error) {
 	}
 	keys := RestoredKeys{Config: &loaded.Config}
 	err = keys.read(seal.KeyID{}, nil)
-	return keys.ring.OpeningKit(kit), err
+	return keys.ring, err
 }
 
 // inScratch calls work with an unused path below parent, and removes what work leaves there. An

@@ -102,7 +102,7 @@ terminal, confirm by typing the cluster name. Otherwise, --yes is required.`,
 	}
 	r.destination.add(cmd)
 	r.bootstrapTarget.add(cmd)
-	r.keys.add(cmd, "`FILE` with a key that decrypts the snapshot; repeatable")
+	r.keys.add(cmd, "`FILE` with a key that decrypts the snapshot, if the configuration has none; repeatable")
 	f := cmd.Flags()
 	f.StringVar(&r.backup, "backup", "", "`ID` of the backup to restore from the configured backup.destination")
 	f.BoolVar(&r.latest, "latest-backup", false, "restore the latest valid backup")
@@ -194,6 +194,10 @@ func sourceOf(ctx context.Context, a *cli.App, path string, r *snapshotRestore) 
 		return restoreSource{}, err
 	}
 	d, err := snapshot.VerifyFile(path, snapshot.LevelFiles, ring, nil)
+	if err != nil {
+		return restoreSource{}, err
+	}
+	ring, err = ringForFile(a, path, ring.OpeningKit(r.destination.kit), &r.destination.ConfigFlags)
 	if err != nil {
 		return restoreSource{}, err
 	}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/snapshot"
@@ -32,8 +34,11 @@ every write acknowledged before the command started. If the cluster has no leade
 --stale to save the node's local state, which may be out of date.
 
 The snapshot is written to a temporary file, verified and then renamed, so FILE is
-always complete. An existing file is never overwritten. With --key-file, the snapshot
-is encrypted for the latest key in each file, and any of those keys decrypts it.`,
+always complete. An existing file is never overwritten.
+
+An encrypted node encrypts the snapshot for the keys of its backups, and fails if none
+of them works. With --key-file, the snapshot is encrypted for the latest key in each
+file instead, which needs no root key. Any of those keys decrypts it.`,
 		Example: `  mcpraft snapshot save
   mcpraft snapshot save nightly.snapshot --key-file backup.keys --key-file escrow.keys
   mcpraft snapshot save --addr 10.0.0.2:7441 --stale -o json`,
@@ -58,6 +63,9 @@ is encrypted for the latest key in each file, and any of those keys decrypts it.
 				}
 				return a.Show(info, func(p *cli.Page) {
 					p.Line("saved %s: cluster %s at index %d, digest %s", info.File, info.Cluster, info.Index, info.Digest)
+					if len(info.Keys) > 0 {
+						p.Line("encrypted for key %s", strings.Join(info.Keys, " or "))
+					}
 				})
 			})
 		},
@@ -91,10 +99,11 @@ func (s *saving) policy(cmd *cobra.Command) (p seal.Policy, err error) {
 	return p, err
 }
 
-// request returns the request for a snapshot with the compression of p. Any encryption is applied
-// locally.
+// request returns the request for a snapshot with the compression of p. If p has keys, they
+// replace those of the node, and are applied locally.
 func (s *saving) request(p seal.Policy) *adminapi.SnapshotRequest {
 	r := &adminapi.SnapshotRequest{Compression: p.Compression.String()}
+	r.Plain = p.Cipher != seal.None
 	if s.stale {
 		r.Consistency = adminapi.Any
 	}
@@ -105,7 +114,9 @@ func (s *saving) request(p seal.Policy) *adminapi.SnapshotRequest {
 func saveSnapshot(ctx context.Context, a *cli.App, c *adminapi.Client, r *adminapi.SnapshotRequest, p seal.Policy, path string) (string, error) {
 	told := a.Progress("saved", 0)
 	defer told.End()
-	err := c.Snapshot(ctx, r, func(info adminapi.Info, body io.Reader) error {
+	responded := false
+	store := func(info adminapi.Info, body io.Reader) error {
+		responded = true
 		if path == "" {
 			path = fmt.Sprintf("mcpraft-%s-%d.snapshot", time.Now().UTC().Format("20060102T150405Z"), info.Index)
 		}
@@ -118,6 +129,12 @@ func saveSnapshot(ctx context.Context, a *cli.App, c *adminapi.Client, r *admina
 			return err
 		})
 		return err
-	})
+	}
+	err := c.Snapshot(ctx, r, store)
+	if r.Plain && !responded && fault.Of(err) == fault.Invalid {
+		// During an upgrade, a node can reject the parameter. That node never encrypts a snapshot.
+		r.Plain = false
+		err = c.Snapshot(ctx, r, store)
+	}
 	return path, err
 }

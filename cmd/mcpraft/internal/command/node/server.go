@@ -264,6 +264,7 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 	}
 	result.Certificates = certificatesInUse(loaded, &result)
 	result.Node.Encryption = c.Encryption.Settings(roots.Ring())
+	result.SnapshotKeys = snapshotKeys(c, roots)
 	result.Node.HoldVersion = holdsVersion(a)
 	result.Node.MayFound = bootstrapCheck(loaded, backup)
 	result.Node.Listener = ports.open("listen.peer", c.Listen.Peer.Addr)
