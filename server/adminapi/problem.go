@@ -9,7 +9,7 @@ type Problem struct {
 
 	// `cluster`, `disk_space`, `upstream_down`, `upstream_errors`, `upstream_degraded`, `upstream_login`,
 	// `upstream_review`, `upstream_override`, `upstream_files`, `rule_unmatched`, `scim`, `sign_in`, `denials`,
-	// `group_empty`, `claim_absent` or `token`. Later releases can add kinds.
+	// `group_empty`, `claim_absent`, `shared_key` or `token`. Later releases can add kinds.
 	Kind string `cbor:"2,keyasint" json:"kind"`
 
 	Text     string `cbor:"3,keyasint" json:"text"`
@@ -49,6 +49,7 @@ const (
 	ProblemUpstreamLogin    = "upstream_login"
 	ProblemUpstreamReview   = "upstream_review"
 	ProblemUpstreamOverride = "upstream_override"
+	ProblemSharedKey        = "shared_key"     // a fixed header that looks like a key accompanies personal accounts
 	ProblemRuleUnmatched    = "rule_unmatched" // a server has renamed or removed the last tool that a rule matched
 	ProblemSCIM             = "scim"           // a change by an identity provider has failed
 	ProblemSignIn           = "sign_in"        // users of an identity provider cannot sign in, or their tokens are rejected

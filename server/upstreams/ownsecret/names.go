@@ -31,3 +31,8 @@ func (k Kind) Is(alias, credential string) bool { return slices.Contains(k.Names
 func IsAny(alias, credential string) bool {
 	return slices.ContainsFunc(kinds, func(k Kind) bool { return k.Is(alias, credential) })
 }
+
+// AreAlternatives reports whether a and b are the two names of one kind.
+func AreAlternatives(alias, a, b string) bool {
+	return a != b && slices.ContainsFunc(kinds, func(k Kind) bool { return k.Is(alias, a) && k.Is(alias, b) })
+}

@@ -73,6 +73,9 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 	if err := cmp.Or(addVersionHold(ctx, c, &view), h.addDirectories(ctx, c, &view), h.addUnmatchedRules(ctx, c, &view), h.addAccessProblems(ctx, c, &view)); err != nil {
 		return adminapi.ClusterStatus{}, info, err
 	}
+	if err := h.Upstreams.AddSharedKeys(ctx, c, &view); err != nil {
+		return adminapi.ClusterStatus{}, info, err
+	}
 	addNodeCertificates(&view, certificates)
 	addNodeProblems(&view, own)
 	h.addUpstreamCertificates(ctx, &view)

@@ -114,9 +114,12 @@ func resolveUpstreamDocument(_ *objects.Planner, d *objects.Document) error {
 	return nil
 }
 
-func putUpstreamDocument(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
+func (h *Handlers) putUpstreamDocument(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
 	r, u := upstreamRequest(d), objects.RecordOf[record.Upstream](old)
 	r.WriteOptions = old.IfMatch()
+	if err := h.checkFormerKey(p, u, new(r.Record(r.Alias))); err != nil {
+		return err
+	}
 	if d.Value.(*adminapi.UpstreamDocument).Disabled == nil && u.Disabled && len(p.Owners[d.ID()].Restricts) == 0 && p.Reverts == "" {
 		r.Disabled = true
 		p.Warn("upstream %s stays disabled, because a command disabled it; to start it, run: mcpraft upstreams enable %[1]s", d.Name)

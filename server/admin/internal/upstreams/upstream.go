@@ -33,7 +33,7 @@ func (h *Handlers) upstreamCollection() objects.Collection[record.Upstream, admi
 
 func (h *Handlers) upstreamKind() *objects.Kind {
 	return h.upstreamCollection().Declare(&objects.Kind{
-		Check: checkUpstreamDocument, Resolve: resolveUpstreamDocument, Put: putUpstreamDocument, Secret: h.upstreamSecrets, Complete: withOperations,
+		Check: checkUpstreamDocument, Resolve: resolveUpstreamDocument, Put: h.putUpstreamDocument, Secret: h.upstreamSecrets, Complete: withOperations,
 		References: func(o *objects.Stored) []record.ObjectID { return objects.RecordOf[record.Upstream](o).References() },
 		Switches: func(o *objects.Stored) []string {
 			return redact.Switches(objects.RecordOf[record.Upstream](o).URLs()...)
