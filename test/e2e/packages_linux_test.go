@@ -194,7 +194,7 @@ func TestAKeyIsTriedAndStaysWithItsPackage(t *testing.T) {
 	c.WriteFile("values", "mistyped\neu")
 	stored, _, err := c.admin.Credential(t.Context(), &adminapi.CredentialRequest{Name: "env-crm"})
 	c.ok(err)
-	c.Says(2, fmt.Sprintf("credentials add env-crm --variable API_KEY --variable REGION --value-file %s --if-revision %d", filepath.Join(c.Dir, "values"), stored.Revision), "trial")
+	c.Says(2, fmt.Sprintf("credentials add env-crm --variable API_KEY --variable REGION --value-file %s --if-revision %d", filepath.Join(c.Dir, "values"), stored.Revision), "trial", "mcpraft upstreams disable crm")
 	c.WriteFile("crm.yaml", strings.Replace(c.Must("export", "--kind", "credential"), "keep_secret: true", "value_file: values", 1))
 	c.Says(2, "apply --owner files --adopt -f "+filepath.Join(c.Dir, "crm.yaml"), "trial")
 	c.rejected(c.put("crm", adminapi.UpstreamSpec{Package: "npm:test-other@1.0.0", Credential: "env-crm"}), "to another package")

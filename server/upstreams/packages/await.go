@@ -25,6 +25,7 @@ type Trial struct {
 	Variables map[string]string // of its credential
 	Lock      []byte            // the stored lock file of its package; nil to resolve the package
 	Exclusive bool              // the server has files outside its home, so its running processes drain first
+	Rotates   bool              // the change gives the variables of an enabled package other values
 
 	Nodes  []string // the first of these that is able to runs the trial; each request must list them in the same order
 	Others []string // these install the package afterward, so that no call waits for them after the commit
@@ -52,10 +53,10 @@ func (t *Trials) Await(ctx context.Context, until time.Time, trials []Trial) (lo
 	for {
 		var running error
 		all := supervise.Map(trials, func(trial Trial) status { return t.poll(ctx, &trial) })
-		for _, s := range all {
+		for i, s := range all {
 			began = began || s.began
 			if s.err != nil && fault.As(s.err).Details[adminapi.DetailTrial] == "" {
-				return nil, began, s.err
+				return nil, began, withRotationHint(&trials[i], s.err)
 			}
 			running = cmp.Or(running, s.err)
 		}
@@ -136,6 +137,17 @@ func (t *Trials) installOnOthers(ctx context.Context, trial *Trial, node string,
 func errFailed(alias, node string, f *failure) error {
 	return fault.New(fault.Invalid, "the trial of %s failed on node %s: %s", alias, node, f.Message).
 		WithHint("%s", strings.TrimSuffix("nothing was changed; "+f.Hint, "; ")).WithDetail(adminapi.DetailOutput, f.Output)
+}
+
+// withRotationHint adds to the failure of a trial how to replace a key anyway. A package that cannot start must not
+// keep a leaked key in use.
+func withRotationHint(trial *Trial, err error) error {
+	if !trial.Rotates {
+		return err
+	}
+	e := fault.As(err).Clone()
+	return e.WithHint("%s; if the package cannot start and the key must be replaced now, disable the upstream first, "+
+		"and then repeat this change: mcpraft upstreams disable %s", e.Hint, trial.Upstream.Alias)
 }
 
 func errRunning(alias, node, progress string) error {

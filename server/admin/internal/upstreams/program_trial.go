@@ -141,6 +141,7 @@ func (h *Handlers) trialFor(ctx context.Context, c *operation.Call, put *fsm.Put
 	}
 	trial := &packages.Trial{Upstream: *u, Variables: make(map[string]string)}
 	trial.Upstream.Revision = old.Revision
+	trial.Rotates = rotated && old.Package != nil && !old.Disabled
 	for _, credential := range credentials {
 		values, err := h.Sealer.OpenVariables(&credential)
 		if err != nil {
