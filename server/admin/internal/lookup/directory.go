@@ -20,7 +20,8 @@ type StoredUser struct {
 	seen   record.Presence
 	Caller exchange.Caller
 
-	offboarded bool // under this ID
+	HasNamedToken bool // an API token makes the user a named user
+	offboarded    bool // under this ID
 
 	names        record.DirectoryNames
 	provisioning *adminapi.Provisioning
@@ -72,7 +73,7 @@ func (u *StoredUser) Shown(policy *access.Policy) adminapi.User {
 		state = adminapi.UserDeactivated
 	case b != nil:
 		state = adminapi.UserBlocked
-	case !u.Known() && u.Caller.Provisioned == 0:
+	case !u.Known() && !u.HasNamedToken && u.Caller.Provisioned == 0:
 		state = adminapi.UserUnknown
 	case u.Rejected != 0:
 		state = adminapi.UserRejected

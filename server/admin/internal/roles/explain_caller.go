@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -41,9 +42,13 @@ func resolveCaller(n *lookup.Resolver, s *adminapi.Somebody) (who string, caller
 		}
 		err = n.Read(func(view *fsm.View) error {
 			t, err := view.Token(0, s.Token)
-			if caller = auth.HolderOf(&t); err != nil {
+			if fault.Of(err) == fault.NotFound && n.IsNamedUser(s.Token) {
+				return fault.As(err).WithHint("to check the user %s, pass --as %s", s.Token, shell.Quote(lookup.NamedID(s.Token).String()))
+			}
+			if err != nil {
 				return err
 			}
+			caller = auth.HolderOf(&t)
 			u, err := view.UserOrNew(0, t.Principal)
 			return cmp.Or(err, n.Names.Binder.BindUser(view, &u, &caller))
 		})
@@ -57,6 +62,9 @@ func resolveCaller(n *lookup.Resolver, s *adminapi.Somebody) (who string, caller
 		if text = "group:" + text; !strings.Contains(text, "#") {
 			return "", caller, fault.New(fault.Invalid, "invalid group %.80q: must name its identity provider", s.Groups[0]).WithHint("write it as ISSUER#NAME, or also name a user")
 		}
+	}
+	if text != string(record.SubjectAnyone) && n.MeansNamedUser(text) {
+		text = lookup.TokenUser(text)
 	}
 	if !strings.Contains(text, ":") && text != string(record.SubjectAnyone) && n.FindsUser(text) {
 		user, err := n.FindUser(text)
@@ -73,6 +81,13 @@ func resolveCaller(n *lookup.Resolver, s *adminapi.Somebody) (who string, caller
 		return "", caller, err
 	}
 	subject, _ := record.ParseSubject(who)
+	if subject.Kind == record.SubjectUser && subject.Issuer == record.TokenIssuer {
+		if s.Client != "" || len(s.Groups)+len(s.Scopes) > 0 {
+			return "", caller, fault.New(fault.Invalid, "cannot check %s with a client, groups or scopes: the user's API tokens determine them", subject.Principal())
+		}
+		caller, err = simulateTokens(n, subject.Principal())
+		return who, caller, err
+	}
 	caller = exchange.Caller{Principal: record.Principal{Issuer: subject.Issuer}, ClientID: s.Client, Method: auth.MethodJWT, Scopes: s.Scopes}
 	for _, group := range s.Groups {
 		if g, err := n.Subject("", "group:"+strings.TrimPrefix(group, "group:")); err == nil { // also accept the notation of rules

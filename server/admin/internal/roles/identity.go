@@ -28,8 +28,14 @@ func (q *permissionQuery) identify(as *adminapi.Somebody) (id *identity, err err
 		id.who = operation.TokenNamed(id.caller.Token).String()
 	}
 	id.denial, err = q.explainDirectory(id.who, &id.caller, as)
-	if err != nil || id.denial.Why != "" || as == nil || as.Token == "" || q.policy.Blocked(&id.caller) != nil {
+	if err != nil || id.denial.Why != "" || as == nil || q.policy.Blocked(&id.caller) != nil {
 		return id, err
+	}
+	if isTokenless(&id.caller) {
+		id.denial.Why = id.who + " has no valid API token"
+	}
+	if as.Token == "" {
+		return id, nil
 	}
 	return id, q.Read(func(view *fsm.View) error {
 		t, err := view.Token(0, as.Token)
