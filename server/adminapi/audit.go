@@ -252,7 +252,8 @@ type VerifyAuditSpec struct{}
 
 // EraseAuditSpec requests that all past events of a user be erased from the audit log.
 type EraseAuditSpec struct {
-	User string `json:"user"` // a verified email address, or user:ISSUER#NAME
+	User   string `json:"user"` // a verified email address, or user:ISSUER#NAME
+	DryRun bool   `json:"dry_run,omitempty"`
 }
 
 // ErasedAudit is the response to [EraseAuditSpec]. Configuration change events are already erased.
@@ -261,6 +262,10 @@ type ErasedAudit struct {
 	Receipt
 	Changes uint64 `json:"changes"`         // number of configuration change events erased
 	Rules   string `json:"rules,omitempty"` // lists the rules that still contain an address of the user
+
+	DryRun    bool   `json:"dry_run,omitzero"`
+	Homes     string `json:"homes,omitempty"`     // lists the user's homes, which the nodes delete, as UPSTREAM on NODE
+	Remaining string `json:"remaining,omitempty"` // lists what the user still holds
 }
 
 // HashAuditSpec requests the hash that represents a value in events with hashed arguments.

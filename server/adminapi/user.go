@@ -24,13 +24,14 @@ const (
 	UserBlocked    = "blocked"
 	UserOffboarded = "offboarded" // blocked until a command names the user, with all tokens revoked
 	UserRejected   = "rejected"   // by the identity provider, and not signed in since
-	UserUnknown    = "unknown"    // never seen
+	UserUnknown    = "unknown"    // never seen, or a named user without a token
 
 	UserDeactivated   = "deactivated"   // or deleted, by the identity provider through SCIM
 	UserUnprovisioned = "unprovisioned" // the issuer provisions users, and has no record of this user
 )
 
-// A User is a person or service that an identity provider has authenticated.
+// A User is a person or service that an identity provider has authenticated, or a named user. A named user has
+// the issuer mcpraft, and API tokens that were created for that name.
 type User struct {
 	User          Principal `json:"user"`
 	Name          string    `json:"name,omitempty"` // chosen by the user
@@ -69,11 +70,35 @@ type UserProfile struct {
 	Connections []Connection `json:"connections"`
 	Problems    []AuditRow   `json:"problems"` // the latest 10 tool calls that did not succeed, within 24 hours
 
+	Processes []UserProcess  `json:"processes,omitempty"`
+	Homes     []UserHome     `json:"homes,omitempty"`
+	Resources []UserResource `json:"resources,omitempty"` // what the user holds besides the other lists
+
 	// Remarks name the configured claims in which the provider has sent no value for the user, with the remedy.
 	Remarks []string `json:"remarks,omitempty"`
 
 	// Incomplete has, for each of the lists that can lack items, the reasons. Its keys are JSON field names.
 	Incomplete map[string][]string `json:"incomplete,omitempty"`
+}
+
+// A UserProcess is a process of a stdio server that runs for one user.
+type UserProcess struct {
+	Upstream string `json:"upstream"`
+	Node     string `json:"node"`
+}
+
+// A UserHome is the directory with a user's files at a stdio server.
+type UserHome struct {
+	Upstream string `json:"upstream"`
+	Node     string `json:"node"`
+	Discard  string `json:"discard"` // the command that deletes the user's homes
+}
+
+// A UserResource counts one kind of thing that the cluster stores for a user.
+type UserResource struct {
+	Name     string `json:"name"` // a plural noun, such as MCP sessions
+	Count    uint64 `json:"count"`
+	Retained string `json:"retained,omitempty"` // why an offboarding does not remove them
 }
 
 // UsersRequest lists users, sorted by name.
@@ -95,7 +120,7 @@ type UserRequest struct {
 
 // An OffboardSpec names the user to offboard.
 type OffboardSpec struct {
-	User   string `cbor:"10,keyasint" json:"user"` // ISSUER#SUBJECT, or a verified address
+	User   string `cbor:"10,keyasint" json:"user"` // ISSUER#SUBJECT, a verified address, or the name of a named user
 	Reason string `cbor:"11,keyasint,omitempty" json:"reason,omitempty"`
 	DryRun bool   `cbor:"12,keyasint,omitempty" json:"dry_run,omitempty"`
 
@@ -124,6 +149,10 @@ type Offboarded struct {
 
 	// The API tokens that the user created for others. They remain, and the block stops them.
 	Stopped []string `json:"stopped_tokens"`
+
+	Processes []UserProcess  `json:"processes,omitempty"` // the nodes stop them
+	Homes     []UserHome     `json:"homes,omitempty"`     // they remain
+	Retained  []UserResource `json:"retained,omitempty"`  // what else remains
 
 	Managed    []string `json:"managed"`    // objects that remain, because files declare them
 	Unfinished []string `json:"unfinished"` // why parts of the cleanup failed; the user has no access either way

@@ -1,7 +1,6 @@
 package events
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -342,104 +341,6 @@ func (h *Handlers) verifyAudit(ctx context.Context, c *operation.Call, _ *admina
 		v.Missing = append(v.Missing, missing)
 	}
 	return v, info, err
-}
-
-func (h *Handlers) eraseAudit(ctx context.Context, c *operation.Call, r *adminapi.EraseAuditSpec) (adminapi.ErasedAudit, adminapi.Info, error) {
-	n, err := h.Names.NewResolver(ctx, c)
-	if err != nil {
-		return adminapi.ErasedAudit{}, adminapi.Info{}, err
-	}
-	if h.Names.FlushUsers(ctx, c); strings.Contains(r.User, "@") && n.FindsUser(r.User) {
-		found, err := n.FindUser(r.User)
-		if err != nil {
-			return adminapi.ErasedAudit{}, adminapi.Info{}, err
-		}
-		r.User = audit.UserOf(found)
-	}
-	user, err := n.AuditSubject("user", r.User)
-	if err != nil {
-		return adminapi.ErasedAudit{}, adminapi.Info{}, err
-	}
-	if name, ok := strings.CutPrefix(r.User, lookup.TokenPrefix); ok && user != lookup.TokenUser(name) { // an erasure cannot be undone
-		return adminapi.ErasedAudit{}, adminapi.Info{}, fault.New(fault.Invalid, "cannot erase the events of %s alone: the token acts as another user", r.User).
-			WithHint("to erase all events of that user, name the user as ISSUER#NAME")
-	}
-	if s, _ := record.ParseSubject(user); s.Kind != record.SubjectUser {
-		return adminapi.ErasedAudit{}, adminapi.Info{}, fault.InvalidValue("user", "%.80q: must be a single user, as user:ISSUER#NAME", r.User)
-	}
-	var spellings []record.Principal
-	err = n.Read(func(view *fsm.View) (err error) {
-		s, _ := record.ParseSubject(user)
-		if spellings, err = view.UserSpellings(0, s.Principal()); err == nil {
-			spellings, err = lookup.WithoutOtherAccounts(view, s.Principal(), spellings)
-		}
-		return err
-	})
-	var erased adminapi.ErasedAudit
-	var info adminapi.Info
-	ids := slices.Compact(slices.Sorted(slices.Values(append(lookup.SubjectsOf(spellings), user))))
-	for i := 0; i < len(ids) && err == nil; i++ {
-		info, err = eraseID(ctx, c, n, r, ids[i], &erased)
-	}
-	return erased, info, err
-}
-
-// eraseID erases the events and the name of one ID, and adds the result to erased.
-func eraseID(ctx context.Context, c *operation.Call, n *lookup.Resolver, r *adminapi.EraseAuditSpec, user string, erased *adminapi.ErasedAudit) (adminapi.Info, error) {
-	changes, info, err := changesBy(ctx, c, user)
-	if err != nil {
-		return info, err
-	}
-	named, rules, err := erasableUser(n, user)
-	if err != nil {
-		return info, err
-	}
-	erased.Rules = cmp.Or(erased.Rules, rules)
-	for first := true; first || len(changes) > 0; first = false {
-		some := changes[:min(len(changes), fsm.MaxBatchItems)]
-		changes = changes[len(some):]
-		outcome, at, err := n.Call.Propose(ctx, adminapi.WriteOptions{}, r, &fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf(user)}, Changes: some, User: named})
-		if err != nil {
-			return at, err
-		}
-		erased.Receipt, info = operation.ReceiptOf(outcome), at
-		erased.Changes += uint64(len(some))
-	}
-	return info, nil
-}
-
-// erasableUser returns the user if a record has the user's name, and the rules with the user's addresses.
-func erasableUser(n *lookup.Resolver, user string) (named *record.Principal, rules string, err error) {
-	s, _ := record.ParseSubject(user)
-	err = n.Read(func(view *fsm.View) error {
-		u, err := view.UserOrNew(0, s.Principal())
-		provisioned, directoryErr := view.DirectoryUser(0, s.Principal())
-		if err = cmp.Or(err, directoryErr); err != nil || u.FirstSeen == 0 && u.Identity == (record.Identity{}) && !provisioned.State.Listed() {
-			return err
-		}
-		list, err := lookup.RulesNaming(n.Call, view, func(s record.Subject) bool { return lookup.OwnsAddress(&u, s) && n.Call.CheckReadsUsers() == nil })
-		named, rules = &u.Principal, strings.Join(list, ", ")
-		return err
-	})
-	return named, rules, err
-}
-
-// changesBy returns the numbers of the configuration change events of user that are not yet erased.
-func changesBy(ctx context.Context, c *operation.Call, user string) (numbers []uint64, info adminapi.Info, err error) {
-	view, info, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
-	if err != nil {
-		return nil, info, err
-	}
-	defer view.Close()
-	for row, err := range view.Changes(0, 0) {
-		if err != nil {
-			return nil, info, err
-		}
-		if row.Erased == nil && audit.UserOf(row.Actor) == user {
-			numbers = append(numbers, row.Number)
-		}
-	}
-	return numbers, info, nil
 }
 
 func (h *Handlers) hashAudit(_ context.Context, _ *operation.Call, r *adminapi.HashAuditSpec) (adminapi.HashedValue, adminapi.Info, error) {

@@ -36,7 +36,6 @@ func (h *Handlers) Routes() []*operation.Route {
 		operation.On(adminapi.OpAuditRow, h.auditRow),
 		operation.OnBody(adminapi.OpVerifyAudit, h.verifyAudit).WithProgress(),
 		operation.OnBody(adminapi.OpAcknowledgeAudit, h.acknowledgeAudit).WithProgress().Guarded(operation.ClusterWide),
-		operation.OnBody(adminapi.OpEraseAudit, h.eraseAudit).WithProgress().WithTimeout(0).Guarded(operation.ClusterWide),
 		operation.OnBody(adminapi.OpHashAudit, h.hashAudit).WithProgress().WithTimeout(0),
 	}
 }

@@ -2,7 +2,6 @@ package lookup
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -159,22 +158,6 @@ func (n *Resolver) errAmbiguous(text string, found []record.Principal) error {
 // FindsUser reports whether FindUser must resolve text. Other text keeps its literal meaning.
 func (n *Resolver) FindsUser(text string) bool {
 	return IsUserName(text) && len(n.Names.Issuers) > 0 && (strings.Contains(text, "@") || n.Call.CheckReadsUsers() == nil)
-}
-
-// ProviderUser returns the user of an identity provider that text names.
-func (ns *Names) ProviderUser(ctx context.Context, c *operation.Call, text string) (none record.Principal, err error) {
-	ns.FlushUsers(ctx, c)
-	user, err := ns.UserNamed(ctx, c, text)
-	switch {
-	case err != nil:
-		return none, err
-	case user == nil:
-		return none, ErrNoUser
-	case auth.Reserved(user.Issuer) || user.Validate() != nil || ns.IssuerName(user.Issuer) == "" && auth.CheckURL(user.Issuer) != nil:
-		return none, fault.InvalidValue("user", "%.100q: must be a user of an identity provider", text).
-			WithHint("to see the users, run: mcpraft users ls; to see the API tokens, run: mcpraft token ls")
-	}
-	return *user, nil
 }
 
 // AuditUsersCalled returns the users for an audit filter that is a name or an address. literal holds the

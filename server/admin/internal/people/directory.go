@@ -16,6 +16,8 @@ import (
 // directoryCursor starts the cursor of a provisioned user who was never seen. No other cursor starts with it.
 const directoryCursor = "\x00"
 
+func isDirectoryCursor(cursor string) bool { return strings.HasPrefix(cursor, directoryCursor) }
+
 // searchUsers lists the users who were seen, and then the other provisioned users in the order of their SCIM
 // IDs. It sets only the User and the Cursor of those.
 func searchUsers(ctx context.Context, view *fsm.View, query, behind string) iter.Seq2[fsm.UserMatch, error] {

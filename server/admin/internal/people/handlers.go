@@ -49,6 +49,7 @@ func (h *Handlers) Routes() []*operation.Route {
 		operation.On(adminapi.OpUser, h.user),
 		operation.On(adminapi.OpOffboard, h.offboard).Retried().Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpReleaseAddress, h.releaseAddress).Guarded(operation.AdminOnly), // it passes access on
+		operation.OnBody(adminapi.OpEraseAudit, h.erase).WithProgress().WithTimeout(0).Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpDisconnectUser, h.disconnectUser).Guarded(&operation.Guard{Reason: "its handler requires the permission on all upstreams"}),
 
 		operation.On(adminapi.OpUsageReport, h.usageReport),

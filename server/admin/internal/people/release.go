@@ -70,32 +70,43 @@ func (h *Handlers) releaseAddress(ctx context.Context, c *operation.Call, r *adm
 }
 
 // vacateID removes what a user holds before another account gets the same ID.
-func (h *Handlers) vacateID(ctx context.Context, c *operation.Call, p record.Principal, dryRun bool) (adminapi.Info, *adminapi.Offboarded, error) {
-	held, info, err := h.holdingsOf(ctx, c, p)
+func (h *Handlers) vacateID(ctx context.Context, c *operation.Call, user record.Principal, dryRun bool) (adminapi.Info, *adminapi.Offboarded, error) {
+	held, info, err := h.readHoldings(ctx, c, user, h.otherIDsOfAccount)
 	if err != nil {
 		return info, nil, err
 	}
-	if len(held.Stopped) > 0 {
-		return info, nil, fault.New(fault.Conflict, "cannot release the address: its user created the API tokens %s, which would pass to the next user", operation.AbbreviateList(held.Stopped)).
+	if stopped := held.report.Stopped; len(stopped) > 0 {
+		return info, nil, fault.New(fault.Conflict, "cannot release the address: its user created the API tokens %s, which would pass to the next user", operation.AbbreviateList(stopped)).
 			WithHint("rotate or revoke them first, with mcpraft token rotate or mcpraft token revoke")
 	}
-	if held.Grants, held.DryRun = []string{}, dryRun; dryRun { // the result lists them as rules that remain
-		return info, &held.Offboarded, nil
+	held.report.Grants = []string{} // the result lists them as rules that remain
+	held.report.DryRun = dryRun
+	if dryRun {
+		return info, &held.report, nil
 	}
-	if err := c.Proposer(&info)(ctx, &fsm.SignOutUser{User: p, All: true}); err != nil {
+	if err := c.Proposer(&info)(ctx, &fsm.SignOutUser{User: user, All: true}); err != nil {
 		return info, nil, err
 	}
-	if unfinished := h.removeHoldings(ctx, c, p, &info); len(unfinished) > 0 {
+	if unfinished := h.cleanUp(ctx, c, user, h.otherIDsOfAccount, &info); len(unfinished) > 0 {
 		return info, nil, fault.New(fault.Unavailable, "cannot release the address: %s", unfinished[0]).WithHint("run the command again")
 	}
 	for _, u := range held.former {
-		if u.Principal.Issuer == p.Issuer && u.Known() {
-			if err := c.Proposer(&info)(ctx, &fsm.ReleaseAddress{Email: record.FoldASCII(p.Subject), From: u.Principal}); err != nil {
+		if u.Principal.Issuer == user.Issuer && u.Known() {
+			if err := c.Proposer(&info)(ctx, &fsm.ReleaseAddress{Email: record.FoldASCII(user.Subject), From: u.Principal}); err != nil {
 				return info, nil, err
 			}
 		}
 	}
-	return info, &held.Offboarded, nil
+	return info, &held.report, nil
+}
+
+// otherIDsOfAccount is like allOtherIDs, but omits the spelling that the next user can already have.
+func (h *Handlers) otherIDsOfAccount(view *fsm.View, user record.Principal) ([]record.Principal, error) {
+	ids, err := h.allOtherIDs(view, user)
+	if err != nil {
+		return nil, err
+	}
+	return lookup.WithoutOtherAccounts(view, user, ids)
 }
 
 // latestClaimant returns the user other than owner who last presented a verified address, if any.

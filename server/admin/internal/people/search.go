@@ -2,12 +2,17 @@ package people
 
 import (
 	"context"
+	"slices"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/identity/users"
 )
+
+// maxNamedMatches limits the named users in the result of a search.
+const maxNamedMatches = 10
 
 func (h *Handlers) sources() users.Sources {
 	return users.Sources{Issuers: h.Names.Issuers, SCIMGroups: h.SCIMGroups}
@@ -38,6 +43,24 @@ func (h *Handlers) searchSubjects(ctx context.Context, c *operation.Call, r *adm
 			item.State = u.Shown(c.Access.Now()).State
 		}
 		shown.Items = append(shown.Items, item)
+	}
+
+	named, err := namedUsersMatching(view, r.Query)
+	if err != nil {
+		return none, info, err
+	}
+	// The shortest names come first, so that an exact match is never omitted.
+	slices.SortStableFunc(named, func(a, b fsm.NamedUser) int { return len(a.Principal.Subject) - len(b.Principal.Subject) })
+	if len(named) > maxNamedMatches {
+		named = named[:maxNamedMatches]
+		shown.More = true
+	}
+	for _, match := range named {
+		u, err := h.Names.ReadNamedUser(view, match)
+		if err != nil {
+			return none, info, err
+		}
+		shown.Items = append(shown.Items, adminapi.FoundSubject{Subject: record.UserOf(u.Principal).String(), State: u.Shown(c.Access.Now()).State})
 	}
 	return shown, info, nil
 }

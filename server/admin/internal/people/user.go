@@ -15,8 +15,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/identity/authserver"
-	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 const (
@@ -33,41 +31,37 @@ func (h *Handlers) users(ctx context.Context, c *operation.Call, r *adminapi.Use
 		return none, info, err
 	}
 	h.Names.FlushUsers(ctx, c)
-	type match struct {
-		lookup.StoredUser
-		cursor string
-	}
 	policy := c.Access.Now()
-	matching := func(view *fsm.View) iter.Seq2[match, error] {
-		return func(yield func(match, error) bool) {
-			query := r.Query[strings.Index(r.Query, "#")+1:] // omits the issuer of an ID
-			for found, err := range searchUsers(ctx, view, query, string(behind)) {
-				m := match{cursor: found.Cursor}
-				if err == nil {
-					m.StoredUser, err = h.Names.ReadUser(view, found.User)
-				}
-				if !yield(m, err) {
-					return
-				}
-			}
+	query := r.Query[strings.Index(r.Query, "#")+1:] // omits the issuer of an ID
+	matching := func(view *fsm.View) iter.Seq2[listedUser, error] {
+		named, err := namedUsersMatching(view, query)
+		if err != nil {
+			return func(yield func(listedUser, error) bool) { yield(listedUser{}, err) }
 		}
+		cursor := string(behind)
+		named = slices.DeleteFunc(named, func(u fsm.NamedUser) bool { return isDirectoryCursor(cursor) || u.Cursor() <= cursor })
+		return h.withNamedUsers(view, named, searchUsers(ctx, view, query, cursor))
 	}
-	return operation.List(ctx, c, r.ReadOptions, r.Limit, matching, operation.Listing[match, adminapi.User]{
-		Size: func(m *match) int {
-			return 256 + 2*len(m.cursor) + len(strings.Join(m.Caller.Groups, `","`)) + m.ProvisioningSize()
+	return operation.List(ctx, c, r.ReadOptions, r.Limit, matching, operation.Listing[listedUser, adminapi.User]{
+		Size: func(u *listedUser) int {
+			return 256 + 2*len(u.cursor) + len(strings.Join(u.Caller.Groups, `","`)) + u.ProvisioningSize()
 		},
-		Show: func(m *match) adminapi.User { return m.Shown(policy) },
-		On:   func(*match) record.Pattern { return r.About().Pattern() },
-		Key:  func(m *match) string { return base64.RawURLEncoding.EncodeToString([]byte(m.cursor)) },
+		Show: func(u *listedUser) adminapi.User { return u.Shown(policy) },
+		On:   func(*listedUser) record.Pattern { return r.About().Pattern() },
+		Key:  func(u *listedUser) string { return base64.RawURLEncoding.EncodeToString([]byte(u.cursor)) },
 	})
 }
 
 func (h *Handlers) user(ctx context.Context, c *operation.Call, r *adminapi.UserRequest) (shown adminapi.UserProfile, info adminapi.Info, err error) {
-	p, err := h.Names.ProviderUser(ctx, c, r.User)
+	id, err := h.Names.Person(ctx, c, r.User)
 	if err != nil {
 		return shown, info, err
 	}
 	policy, _, err := c.Rules(ctx, r.ReadOptions)
+	if err != nil {
+		return shown, info, err
+	}
+	n, err := h.Names.NewResolver(ctx, c)
 	if err != nil {
 		return shown, info, err
 	}
@@ -76,15 +70,29 @@ func (h *Handlers) user(ctx context.Context, c *operation.Call, r *adminapi.User
 		return shown, info, err
 	}
 	defer view.Close()
-	u, err := h.Names.ReadUser(view, p)
+	u, err := h.readPerson(view, id)
+	if err != nil {
+		return shown, info, err
+	}
+	held, err := h.findHoldings(n, view, id, nil)
 	if err != nil {
 		return shown, info, err
 	}
 	shown = adminapi.UserProfile{
-		User: u.Shown(policy), Issuer: h.Names.IssuerName(p.Issuer),
-		Roles: []adminapi.Holder{}, SignIns: []adminapi.SignIn{}, Tokens: []adminapi.Token{}, Connections: []adminapi.Connection{}, Problems: []adminapi.AuditRow{},
+		User:        u.Shown(policy),
+		Issuer:      h.Names.IssuerName(id.Issuer),
+		Roles:       []adminapi.Holder{},
+		SignIns:     []adminapi.SignIn{},
+		Tokens:      []adminapi.Token{},
+		Connections: []adminapi.Connection{},
+		Problems:    []adminapi.AuditRow{},
+		Incomplete:  make(map[string][]string),
 	}
-	if shown.Remarks, err = h.Names.ClaimRemarks(view, &u); err != nil {
+	if !u.Known() && shown.State == adminapi.UserUnknown && held.isEmpty() {
+		return shown, info, lookup.ErrUnknownUser(r.User)
+	}
+	shown.Remarks, err = h.Names.ClaimRemarks(view, &u)
+	if err != nil {
 		return shown, info, err
 	}
 	if len(u.Caller.Inherited) > 0 {
@@ -94,83 +102,19 @@ func (h *Handlers) user(ctx context.Context, c *operation.Call, r *adminapi.User
 		shown.Block = new(adminapi.BlockOf(b))
 	}
 	if shown.EmailVerified && !shown.OwnsEmail {
-		if owner, _ := view.AddressOwner(0, record.AddressOf(p.Issuer, shown.Email)); owner.Subject != "" { // ReadUser has read it
+		if owner, _ := view.AddressOwner(0, record.AddressOf(id.Issuer, shown.Email)); owner.Subject != "" { // ReadUser has read it
 			shown.EmailOwner = new(adminapi.Principal(owner))
 		}
 	}
-	for _, h := range policy.Held(&u.Caller) {
-		if c.CanSeeRule(operation.RoleNamed(h.Role)) {
-			shown.Roles = append(shown.Roles, adminapi.Holder{
-				Subject: h.Grant.Subject, Role: h.Role, On: h.On, Scopes: h.Lacking, When: policy.When(h.Role), Expires: adminapi.TimeAt(h.Grant.Expires),
-			})
-		}
-	}
-	if err := addCredentials(c, view, p, &shown); err != nil {
+	if err := held.show(&shown); err != nil {
 		return shown, info, err
 	}
-	if !u.Known() && shown.State == adminapi.UserUnknown && len(shown.Tokens)+len(shown.Connections) == 0 {
-		return shown, info, lookup.ErrUnknownUser(r.User)
-	}
-	shown.Incomplete = hiddenLists(c)
-	if shown.Incomplete["problems"] == nil {
-		err = h.addProblems(ctx, c, p, &shown)
+	readsAudit := c.AllowedAny(record.Pattern{What: record.PatternCluster}, adminapi.OpAudit)
+	markHidden(&shown, "problems", readsAudit)
+	if readsAudit {
+		err = h.addProblems(ctx, c, id, &shown)
 	}
 	return shown, info, err
-}
-
-// hiddenLists returns the lists of a UserProfile of which the caller is not allowed to see all items.
-func hiddenLists(c *operation.Call) map[string][]string {
-	hidden, cluster := make(map[string][]string), record.Pattern{What: record.PatternCluster}
-	for list, allowed := range map[string]bool{
-		"roles":       c.CanSeeRule(record.Pattern{What: record.PatternRole, Prefix: true}),
-		"sign_ins":    c.AllowedAny(cluster, adminapi.OpSignIns),
-		"tokens":      c.AllowedAny(record.Pattern{What: record.PatternToken, Prefix: true}, adminapi.OpTokens, adminapi.OpToken),
-		"connections": c.AllowedAny(operation.AllUpstreams, adminapi.OpConnections),
-		"problems":    c.AllowedAny(cluster, adminapi.OpAudit),
-	} {
-		if !allowed {
-			hidden[list] = []string{"you are not allowed to see all of them"}
-		}
-	}
-	return hidden
-}
-
-// addCredentials adds the sign-ins, API tokens and connections that the caller is allowed to list.
-func addCredentials(c *operation.Call, view *fsm.View, p record.Principal, shown *adminapi.UserProfile) error {
-	live, err := authserver.SignInsOf(view, c.Now(), p)
-	if err != nil {
-		return err
-	}
-	for i := 0; i < len(live) && c.AllowedAny(record.Pattern{What: record.PatternCluster}, adminapi.OpSignIns); i++ {
-		shown.SignIns = append(shown.SignIns, adminapi.SignInOf(&live[i]))
-	}
-	for t, err := range view.Tokens(0, "") {
-		if err != nil {
-			return err
-		}
-		if (t.Principal == p || slices.Contains(t.Creators, p)) && c.CanSeeToken(t.Name) && len(shown.Tokens) < adminapi.MaxListLimit {
-			shown.Tokens = append(shown.Tokens, adminapi.TokenOf(&t))
-		}
-	}
-	for u, err := range view.Upstreams(0, "") {
-		if err != nil {
-			return err
-		}
-		if u.Credential == "" || !c.AllowedAny(operation.UpstreamNamed(u.Alias), adminapi.OpConnections) {
-			continue
-		}
-		t, err := useraccount.TargetOf(view, u.Alias, record.Principal{})
-		if err != nil { // it uses no accounts
-			continue
-		}
-		for stored, err := range upstreams.ConnectionsAt(view, &t.Credential, &p, nil) {
-			if err != nil {
-				return err
-			}
-			shown.Connections = append(shown.Connections, upstreams.ConnectionOf(t, &stored))
-		}
-	}
-	return nil
 }
 
 func (h *Handlers) addProblems(ctx context.Context, c *operation.Call, p record.Principal, shown *adminapi.UserProfile) error {

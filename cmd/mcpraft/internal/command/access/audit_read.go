@@ -280,7 +280,8 @@ erases its events and copies within a minute, or when it is available again. Has
 mcpraft audit verify still detects other alterations and counts the erased events. A new audit event
 records the erasure and who requested it. Events already delivered to sinks are not erased.
 
-The erasure also clears the user's stored name, email address and groups. It retains the ID and all blocks.`,
+The erasure also clears the user's stored name, email address and groups, and deletes the user's
+homes at stdio servers. It retains the ID and all blocks.`,
 		Example: `  mcpraft audit erase --user alice@example.org`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -289,28 +290,51 @@ The erasure also clears the user's stored name, email address and groups. It ret
 			}
 			if !yes && !cli.IsTerminal(a.Stdin) {
 				return fault.New(fault.Invalid, "cannot permanently erase the audit events of %s without confirmation: standard input is not a terminal", user).
-					WithHint("add --yes to confirm; to review the events first, run mcpraft audit export --user %s", shell.Quote(user))
-			}
-			if err := a.Confirm("permanently erase the events of "+user+" from the audit log", user, yes); err != nil {
-				return err
+					WithHint("add --yes to confirm, which also deletes the user's homes; to review both first, run mcpraft audit export --user %s and mcpraft upstreams files --user %[1]s", shell.Quote(user))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
+				if !yes {
+					if err := confirmErasure(ctx, a, c, user); err != nil {
+						return err
+					}
+				}
 				erased, err := c.EraseAudit(ctx, &adminapi.EraseAuditSpec{User: subjectOf(user)})
 				if err != nil {
 					return err
 				}
-				return a.Show(erased, func(p *cli.Page) {
-					p.Line("erased %d configuration change events; each node erases the other events of %s within a minute", erased.Changes, user)
-					if erased.Rules != "" {
-						p.Line("these rules still contain the user's address: %s", erased.Rules)
-					}
-				})
+				return a.Show(erased, func(p *cli.Page) { showErased(p, user, &erased) })
 			})
 		},
 	}
 	cmd.Flags().StringVar(&user, "user", "", "`USER` whose events to erase, as an ID or a verified email address")
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	return cmd
+}
+
+// confirmErasure asks for a confirmation that names the homes that the erasure would delete.
+func confirmErasure(ctx context.Context, a *cli.App, c *adminapi.Client, user string) error {
+	preview, err := c.EraseAudit(ctx, &adminapi.EraseAuditSpec{User: subjectOf(user), DryRun: true})
+	if err != nil {
+		return err
+	}
+	what := "permanently erase the events of " + user + " from the audit log"
+	if preview.Homes != "" {
+		what += ", and delete the user's homes (" + preview.Homes + ")"
+	}
+	return a.Confirm(what, user, false)
+}
+
+func showErased(p *cli.Page, user string, erased *adminapi.ErasedAudit) {
+	p.Line("erased %d configuration change events; each node erases the other events of %s within a minute", erased.Changes, user)
+	if erased.Homes != "" {
+		p.Line("the nodes delete the user's homes: %s", erased.Homes)
+	}
+	if erased.Rules != "" {
+		p.Line("these rules still contain the user's address: %s", erased.Rules)
+	}
+	if erased.Remaining != "" {
+		p.Line("the user still holds: %s", erased.Remaining)
+	}
 }
 
 func newAuditSettingsCommand(a *cli.App) *cobra.Command {

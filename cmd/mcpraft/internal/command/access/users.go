@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,11 +17,11 @@ func newUsersCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "users",
 		Short: "Find users by name, and offboard them",
-		Long: `Find the users of your identity providers, see what they hold, and offboard them. The cluster
-learns a user's name and email address from the user's tokens.
+		Long: `Find users, see what they hold, and offboard them. A user comes from an identity provider, or is a
+named user: the person in mcpraft token create --for NAME.
 
-USER is an ID (ISSUER#SUBJECT) or a verified email address. Commands that change nothing also
-accept a name. See docs/guides/users.md for details.`,
+USER is an ID (ISSUER#SUBJECT), a verified email address or a named user. Commands that change
+nothing also accept any user's name. See docs/guides/users.md for details.`,
 		Example: `  mcpraft users ls alice`,
 	}
 	cmd.AddCommand(newUsersListCommand(a), newUsersShowCommand(a), newOffboardCommand(a), newReleaseCommand(a))
@@ -33,9 +34,10 @@ func newUsersListCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ls [WORD...]",
 		Short: "List or search users",
-		Long: `List the users who have authenticated, sorted by name. With WORDs, list only the users whose
-name, username, email address or subject contains every word. LAST SEEN can be an hour behind.
-Users whom SCIM has provisioned, and who have never authenticated, come last.`,
+		Long: `List the users who have authenticated, and the named users, sorted by name. With WORDs, list only
+the users whose name, username, email address or subject contains every word. LAST SEEN can be an
+hour behind, and is not recorded for named users. Users whom SCIM has provisioned, and who have
+never authenticated, come last.`,
 		Example: `  mcpraft users ls
   mcpraft users ls alice`,
 		Args: cobra.ArbitraryArgs,
@@ -52,7 +54,7 @@ Users whom SCIM has provisioned, and who have never authenticated, come last.`,
 				a.LearnIssuerNames(ctx, c)
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					p.Table([]string{"ID", "NAME", "EMAIL", "GROUPS", "STATE", "LAST SEEN"}, cli.Map(list.Items, func(u adminapi.User) []string {
-						return []string{p.UserID(u.User), cli.FirstNonEmpty(u.Name, u.Username), emailOf(&u), abbreviateList(p, u.Groups), u.State, p.Age(u.LastSeen)}
+						return []string{idOf(p, u.User), cli.FirstNonEmpty(u.Name, u.Username), emailOf(&u), abbreviateList(p, u.Groups), u.State, p.Age(u.LastSeen)}
 					}))
 				})
 			})
@@ -62,6 +64,9 @@ Users whom SCIM has provisioned, and who have never authenticated, come last.`,
 	read.Add(cmd)
 	return cmd
 }
+
+// idOf returns the ID of a user. Page.UserID would show a named user as a token.
+func idOf(p *cli.Page, user adminapi.Principal) string { return p.WithIssuerName(user.String()) }
 
 // emailOf returns a user's address, and why rules by address do not apply to the user.
 func emailOf(u *adminapi.User) string {
@@ -78,8 +83,8 @@ func newUsersShowCommand(a *cli.App) *cobra.Command {
 	var read cli.ReadFlags
 	cmd := &cobra.Command{
 		Use:   "show USER",
-		Short: "Show a user's access, clients, tokens, accounts and failed calls",
-		Long: `Show a user's identity, roles, clients, API tokens and accounts at MCP servers, and the tool
+		Short: "Show a user's access, clients, tokens, accounts, homes and failed calls",
+		Long: `Show a user's identity, roles, clients, API tokens, accounts, processes and homes, and the tool
 calls that did not succeed in the last 24 hours. The roles follow from the groups in the user's
 newest token, or in the SCIM directory. The output omits what you are not allowed to list.`,
 		Example: `  mcpraft users show alice@example.org`,
@@ -113,7 +118,7 @@ func showUser(p *cli.Page, u *adminapi.UserProfile) {
 		{"name", u.Name},
 		{"username", u.Username},
 		{"email", emailOf(&u.User)},
-		{"id", p.UserID(u.User.User)},
+		{"id", idOf(p, u.User.User)},
 		{"state", state},
 		{"directory", provisioningOf(u.Provisioning)},
 		{"groups", groupsOf(u.Groups, u.Provisioning)},
@@ -153,6 +158,22 @@ func showUser(p *cli.Page, u *adminapi.UserProfile) {
 	if section("Accounts", "connections", len(u.Connections)) {
 		p.Table([]string{"UPSTREAM", "STATE", "CREATED"}, cli.Map(u.Connections, func(c adminapi.Connection) []string {
 			return []string{c.Upstream, c.State, p.Age(c.Created)}
+		}))
+	}
+	if section("Processes", "processes", len(u.Processes)) {
+		p.Table([]string{"UPSTREAM", "NODE"}, cli.Map(u.Processes, func(process adminapi.UserProcess) []string {
+			return []string{process.Upstream, process.Node}
+		}))
+	}
+	if section("Homes", "homes", len(u.Homes)) {
+		p.Table([]string{"UPSTREAM", "NODE"}, cli.Map(u.Homes, func(home adminapi.UserHome) []string {
+			return []string{home.Upstream, home.Node}
+		}))
+		showDiscardCommands(p, u.Homes)
+	}
+	if section("Other resources", "resources", len(u.Resources)) {
+		p.Table([]string{"KIND", "COUNT"}, cli.Map(u.Resources, func(r adminapi.UserResource) []string {
+			return []string{r.Name, strconv.FormatUint(r.Count, 10)}
 		}))
 	}
 	if section("Problems in the last 24 hours", "problems", len(u.Problems)) {

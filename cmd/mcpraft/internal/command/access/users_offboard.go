@@ -2,6 +2,8 @@ package access
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,10 +21,11 @@ func newOffboardCommand(a *cli.App) *cobra.Command {
 		Short: "End a user's access, and remove what the user holds",
 		Long: `Block a user and end all of the user's credentials, within a second on every node. Then remove
 the user's direct grants, API tokens, approvals, tasks, MCP sessions and accounts at MCP servers.
+The nodes stop the user's processes. The user's homes remain, and the command lists them.
 API tokens that the user created for others remain, but the block stops them. Only mcpraft auth
 unblock ends an offboarding; files and other blocks do not.
 
-USER is an ID or a verified email address. The command shows its effects and asks for
+USER is an ID, a verified email address or a named user. The command shows its effects and asks for
 confirmation. If the cleanup is unfinished, the exit code is 8; run the command again to resume.`,
 		Example: `  mcpraft users offboard alice@example.org --dry-run
   mcpraft users offboard alice@example.org --reason 'left the company'`,
@@ -39,7 +42,7 @@ confirmation. If the cleanup is unfinished, the exit code is 8; run the command 
 					}
 					p := a.NotePage()
 					showOffboarded(p, &preview)
-					if err := a.Confirm("offboard "+p.User(preview.User), args[0], false); err != nil {
+					if err := a.Confirm("offboard "+nameOf(p, preview.User), args[0], false); err != nil {
 						return err
 					}
 					r.User, r.DryRun = preview.User.String(), false // the user who was shown
@@ -69,12 +72,23 @@ confirmation. If the cleanup is unfinished, the exit code is 8; run the command 
 	return cmd
 }
 
+// nameOf returns the name of a user, or else the ID.
+func nameOf(p *cli.Page, user adminapi.Principal) string { return p.UserOr(user, user.String()) }
+
+// showDiscardCommands prints the command that deletes the homes of each of a user's IDs.
+func showDiscardCommands(p *cli.Page, homes []adminapi.UserHome) {
+	commands := cli.Map(homes, func(home adminapi.UserHome) string { return home.Discard })
+	for _, command := range slices.Compact(commands) {
+		p.Line("to delete the homes permanently, run: %s", command)
+	}
+}
+
 func showOffboarded(p *cli.Page, o *adminapi.Offboarded) {
 	verb := "blocked"
 	if o.DryRun {
 		verb = "would block"
 	}
-	p.Line("%s %s, and end%s all credentials and browser sessions", verb, p.User(o.User), cli.TextIf(!o.DryRun, "ed"))
+	p.Line("%s %s, and end%s all credentials and browser sessions", verb, nameOf(p, o.User), cli.TextIf(!o.DryRun, "ed"))
 	showRemoved(p, o)
 }
 
@@ -102,9 +116,20 @@ func showRemoved(p *cli.Page, o *adminapi.Offboarded) {
 	add(tense("revoke API tokens", "revoked API tokens"), strings.Join(o.Tokens, ", "))
 	add(tense("disconnect", "disconnected"), strings.Join(o.Connections, ", "))
 	add(tense("stop API tokens", "stopped API tokens"), strings.Join(o.Stopped, ", "))
+	add(tense("stop processes", "stopping processes"), cli.Map(o.Processes, func(process adminapi.UserProcess) string {
+		return process.Upstream + " on " + process.Node
+	})...)
+	add(tense("retain homes", "retained homes"), cli.Map(o.Homes, func(home adminapi.UserHome) string {
+		return home.Upstream + " on " + home.Node
+	})...)
+	add(tense("retain", "retained"), cli.Map(o.Retained, func(r adminapi.UserResource) string {
+		return fmt.Sprintf("%s (%d): %s", r.Name, r.Count, r.Retained)
+	})...)
 	add("  still in files", o.Managed...)
 	add("  unfinished", o.Unfinished...)
-	if p.Fields(fields...); len(o.Stopped) > 0 {
+	p.Fields(fields...)
+	showDiscardCommands(p, o.Homes)
+	if len(o.Stopped) > 0 {
 		p.Line("the user created the stopped tokens for others; to keep one working, run: mcpraft token rotate NAME")
 	}
 	for _, warning := range o.Warnings {

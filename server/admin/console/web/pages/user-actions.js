@@ -27,6 +27,12 @@ function Previewed({ title, route, body, describe }) {
 /** lines lists rules of one user, without the issuer that they share. @param {string[]} list */
 const lines = (list) => list.length > 0 && list.map((text) => html`<div>${plain(text.replace(/\b(user|email):[^#]*#/, '$1 '))}</div>`);
 
+/** discardCommands returns the command that deletes the homes of each of a user's IDs. @param {API.UserHome[]} homes */
+export const discardCommands = (homes) => [...new Set(homes.map((home) => home.discard))];
+
+/** @param {{upstream: string, node: string}[]} list */
+const places = (list = []) => lines(list.map(({ upstream, node }) => `${upstream} on ${node}`));
+
 /** @param {{of: API.Offboarded}} props */
 const Removed = ({ of }) => html`<${Facts} of=${[
 	['Ends', Object.entries({ 'sign-in': of.sign_ins, 'MCP session': of.sessions, task: of.tasks, approval: of.approvals }).flatMap(([noun, n]) => (n ? [plural(n, noun)] : [])).join(', ')],
@@ -34,6 +40,9 @@ const Removed = ({ of }) => html`<${Facts} of=${[
 	['Revokes tokens', of.tokens.join(', ')],
 	['Disconnects', of.connections.join(', ')],
 	['Stops tokens', of.stopped_tokens.length > 0 && `${of.stopped_tokens.join(', ')} (created for others; rotate a token to keep it working)`],
+	['Stops processes', places(of.processes)],
+	['Retains homes', of.homes && html`${places(of.homes)}${discardCommands(of.homes).map((text) => html`<small class="block">To delete them, run <code>${plain(text)}</code></small>`)}`],
+	['Retains', lines((of.retained ?? []).map((r) => `${r.name} (${r.count}): ${r.retained}`))],
 	['Remains in files', lines(of.managed)],
 	['Needs attention', lines(of.warnings ?? [])],
 ]} />`;
@@ -58,8 +67,9 @@ export function userActions(u, block) {
 	const user = userID(u.user);
 	const isBlocked = !!block || u.state === 'blocked' || u.state === 'offboarded';
 	const isDenied = u.provisioning?.denied; // only the identity provider can change that
+	const signsIn = u.user.issuer !== 'mcpraft' && (!u.provisioning || !!u.first_seen);
 	return [
-		!isBlocked && !isDenied && (!u.provisioning || !!u.first_seen) && { label: 'End sessions', needs: 'signins.end', run: () => confirm({
+		!isBlocked && !isDenied && signsIn && { label: 'End sessions', needs: 'signins.end', run: () => confirm({
 			title: `Sign out ${principal(u.user)}?`, text: 'All clients and browser sessions of the user must sign in again. API tokens keep working.',
 			button: 'End sessions', done: 'Sessions ended.', command: command('mcpraft', 'auth', 'sign-out', user), run: () => call('DELETE', '/v1/sign-ins', { query: { user } }),
 		}) },

@@ -9,14 +9,14 @@ import { href } from '../lib/route.js';
 import { useTraffic } from '../lib/traffic.js';
 import { grantAction } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
-import { Badge, Banner, Card, Facts, Icon, Time } from '../ui/basics.js';
+import { Badge, Banner, Card, Code, Facts, Icon, Time } from '../ui/basics.js';
 import { CallStatus } from '../ui/call-status.js';
 import { Client } from '../ui/client.js';
 import { Loaded, Page } from '../ui/page.js';
 import { Groups, Standing } from '../ui/provisioning.js';
 import { List, Table } from '../ui/table.js';
 import { VerdictBadge } from '../ui/verdict.js';
-import { endSignInAction, releaseAction, revokeTokenAction, userActions } from './user-actions.js';
+import { discardCommands, endSignInAction, releaseAction, revokeTokenAction, userActions } from './user-actions.js';
 
 /** @type {Record<string, import('../ui/basics.js').Tone>} */
 const tones = { active: 'ok', blocked: 'deny', offboarded: 'off', rejected: 'warn', deactivated: 'deny', unprovisioned: 'warn' };
@@ -30,8 +30,16 @@ export const State = ({ of }) => html`<${Badge} tone=${tones[of.state] ?? 'off'}
 /** Email shows an address, and whether rules by address apply. @param {{of: API.User}} props */
 export const Email = ({ of }) => html`${plain(of.email)} <${Badge} tone=${of.owns_email ? 'ok' : 'warn'}>${of.owns_email ? 'Verified' : of.email_verified ? 'Conflict' : 'Unverified'}<//>`;
 
+/** isNamed reports whether a user has no identity provider. @param {API.User} u */
+export const isNamed = (u) => u.user.issuer === 'mcpraft';
+
 /** lastSeen describes a user's last request. The stored time can be an hour behind. @param {API.User} u @param {Map<string, unknown> | undefined} active the users of the last minute */
-export const lastSeen = (u, active) => (active?.has(userID(u.user)) ? 'Just now' : Date.now() - Date.parse(u.last_seen) < 3_600_000 ? 'Within the last hour' : u.last_seen ? relative(u.last_seen) : 'Never');
+export function lastSeen(u, active) {
+	if (active?.has(userID(u.user))) return 'Just now';
+	if (isNamed(u)) return '–'; // it is not recorded
+	if (!u.last_seen) return 'Never';
+	return Date.now() - Date.parse(u.last_seen) < 3_600_000 ? 'Within the last hour' : relative(u.last_seen);
+}
 
 /** @param {string} name */
 const initials = (name) => name.split(' ').slice(0, 2).map((word) => /\p{L}|\p{N}/u.exec(word)?.[0] ?? '').join('').toUpperCase();
@@ -49,7 +57,7 @@ export function User({ id }) {
 				<a href=${href('users', userID(u.email_owner))}>${principal(u.email_owner)}</a> presented it first, so grants to the address do not apply to this user.<//></div><${Button} action=${releaseAction(u)} /></div>`}
 			<div class="cols">
 				<div class="stack"><${Access} of=${u} />${can('audit.read') && html`<${Problems} of=${u} />`}<${Credentials} of=${u} /></div>
-				<div class="stack"><${Identity} of=${u} /><${Accounts} of=${u} /></div>
+				<div class="stack"><${Identity} of=${u} /><${Accounts} of=${u} /><${Holdings} of=${u} /></div>
 			</div>
 			${can('tools.list') && can('access.explain') && html`<h2>Tools</h2><${Tools} of=${u} />`}`}<//>
 	<//>`;
@@ -63,6 +71,7 @@ const none = (text) => html`<p class="pad muted">${text}</p>`;
 
 /** grantedThrough describes the subject of a grant. @param {string} subject */
 function grantedThrough(subject) {
+	if (subject.startsWith('token/')) return `API token ${describeSubject(subject).label}`;
 	const kind = subject.split(':')[0];
 	return { user: 'Direct grant', issuer: 'All users of the provider', anyone: 'Anyone' }[kind] ?? `${sentence(kind)} ${describeSubject(subject).label}`;
 }
@@ -113,10 +122,10 @@ const Credentials = ({ of }) => html`<${Card} title="Clients and tokens">${of.si
 const Identity = ({ of }) => html`<${Card} title="Identity" footer=${html`<code class="muted text">${command('mcpraft', 'users', 'show', plain(of.owns_email ? of.email : shortID(of)))}</code>`}><${Facts} of=${[
 	['Email', of.email && html`<${Email} of=${of} />`],
 	['Username', plain(of.username)],
-	['Provider', plain(of.issuer_name ?? of.user.issuer)],
+	['Provider', isNamed(of) ? 'None (API tokens)' : plain(of.issuer_name ?? of.user.issuer)],
 	['ID', html`<code>${plain(shortID(of))}</code>`],
 	['Directory', of.provisioning && html`${sentence(of.provisioning.state)}${of.provisioning.modified && html`<small class="block">Updated ${relative(of.provisioning.modified)}</small>`}`],
-	['Groups', html`<${Groups} issuer=${of.user.issuer} names=${of.groups} of=${of.provisioning} />`],
+	['Groups', !isNamed(of) && html`<${Groups} issuer=${of.user.issuer} names=${of.groups} of=${of.provisioning} />`],
 	['First seen', of.first_seen && clock(of.first_seen)],
 	['Last seen', lastSeen(of, useTraffic('users'))],
 	['Signed out', of.signed_out && clock(of.signed_out)],
@@ -126,3 +135,19 @@ const Identity = ({ of }) => html`<${Card} title="Identity" footer=${html`<code 
 const Accounts = ({ of }) => html`<${Card} title="Accounts">${!of.connections.length ? none('No accounts at servers.') : html`<ul class="list">
 	${of.connections.map((c) => html`<${Item} icon="server" name=${c.upstream} detail="Connected ${relative(c.created)}"><${Badge} tone=${c.state === 'connected' ? 'ok' : 'warn'}>${sentence(c.state)}<//><//>`)}
 </ul>`}<//>`;
+
+/** Holdings lists a user's processes and homes, and counts the other resources. @param {{of: API.UserProfile}} props */
+function Holdings({ of: { processes = [], homes = [], resources = [], incomplete = {} } }) {
+	const reasons = new Set(['processes', 'homes', 'resources'].flatMap((list) => incomplete[list] ?? []));
+	const isEmpty = processes.length + homes.length + resources.length + reasons.size === 0;
+	return html`<${Card} title="Processes and stored data">
+		${isEmpty && none('No processes, homes or sessions.')}
+		${[...reasons].map((reason) => none(`Incomplete: ${plain(reason)}.`))}
+		${!isEmpty && html`<ul class="list">
+			${processes.map((p) => html`<${Item} icon="server" name=${p.upstream} detail="Process on ${p.node}" />`)}
+			${homes.map((h) => html`<${Item} icon="server" name=${h.upstream} detail="Home on ${h.node}" />`)}
+			${resources.map((r) => html`<li><div class="row"><span class="grow">${sentence(r.name)}</span><b>${r.count}</b></div></li>`)}
+		</ul>`}
+		${discardCommands(homes).map((text) => html`<div class="pad field"><span>To delete the homes permanently, run</span><${Code} text=${text} /></div>`)}
+	<//>`;
+}
