@@ -1,12 +1,15 @@
 package scripttest
 
 import (
+	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/backup"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/rootcmd"
 )
 
 func newEncryptedNode(t *testing.T) *recoveringNode {
@@ -53,6 +56,24 @@ func TestAnEncryptedNodeEncryptsItsSnapshots(t *testing.T) {
 			runJSON(t, new(any), "keys", "generate", n.path(test.keyFile), "--add")
 			n.restoresWith("saved", append([]string{"--config", n.file}, n.flags...)...)
 		})
+	}
+}
+
+func TestVerifyUsesTheKeysOfTheInstalledNode(t *testing.T) {
+	t.Parallel()
+	n := newEncryptedNode(t)
+	settings, err := os.ReadFile(n.file)
+	must(t, err)
+	settings = fmt.Appendf(settings, "\nencryption: {mode: encrypt}\nkeys: {root: {root: {file: %q}}}\n", n.keyFile("root"))
+	must(t, os.WriteFile(n.file, settings, 0o600))
+	stop := startServer(t, n.file)
+	n.run("snapshot save " + n.path("saved"))
+	stop()
+	fails(t, 4, "--config", "snapshot", "verify", n.path("saved"))
+	a, _, stderr := clitest.NewApp()
+	a.Installed = n.file
+	if code := rootcmd.Execute(t.Context(), a, []string{"snapshot", "verify", n.path("saved"), "--level", "drill"}); code != 0 {
+		t.Errorf("exit %d: %s", code, stderr)
 	}
 }
 
