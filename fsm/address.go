@@ -62,7 +62,7 @@ func (t *tx) removeRenamedHolders(subject string, others []string) {
 	var hashes []record.Hash
 	for _, text := range append([]string{subject}, others...) {
 		if s, _ := record.ParseSubject(text); s.Kind == blocked.Kind && s.Name == blocked.Name {
-			if b := blocks.get(t, tableBlock.textKey(t.scope, text)); b != nil && (b.Until == 0 || b.Until > t.now) {
+			if b := blocks.get(t, tableBlock.textKey(t.scope, text)); b != nil && (b.Until == 0 || b.Until > t.date()) {
 				return
 			}
 			hashes = append(hashes, s.Address())

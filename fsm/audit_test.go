@@ -193,7 +193,7 @@ func TestRowsOfChangesHaveNoSecrets(t *testing.T) {
 
 // A command either changes what somebody configures, and says so, or is on this list.
 func TestEveryCommandHasRowsOrIsUpkeep(t *testing.T) {
-	upkeep := strings.Fields(`EpochStart OpenProducer CloseProducers DigestCheck AcquireClaim ReleaseClaim RegisterEntry UnregisterEntry
+	upkeep := strings.Fields(`EpochStart SetClockOffsets OpenProducer CloseProducers DigestCheck AcquireClaim ReleaseClaim RegisterEntry UnregisterEntry
 		CreateSession MoveSession TouchSessions ExpireSessions PurgeSessions UpdateSession ActivateSessions BindSession SweepIdempotency
 		PutOriginCheck PutCalls DropCalls StagePage SwapSlice FailSlice DropPages ArchiveAdvance NoteBackup NoteVerification SealCredential SealUpstream NoteUsage AnchorAudit NoteSinks
 		UpdateConnections BeginRefresh FinishRefresh AdvanceSignIn PurgeSignIns StageChanges PutTaint RequestApproval UseApproval ReturnApproval PurgeApprovals

@@ -215,6 +215,7 @@ func goldenCommands() []Command {
 		&BindFiles{Files: record.Files{ID: record.FilesID{Alias: "notes"}, Node: "n1", Home: true, Paths: []string{"/srv/notes.db"}, Written: true}},
 		&MoveFiles{ID: record.FilesID{Alias: "notes", User: p}, From: "n1", Others: []string{"n2"}},
 		&ClearFiles{ID: record.FilesID{Alias: "notes", User: p}, Former: record.FormerFiles{Node: "n1", At: 5, Moved: true}},
+		&SetClockOffsets{Offsets: record.ClockOffsets{{From: 5 << 16, AheadMS: 3, Found: 6 << 16}}},
 		&PutOriginCheck{Check: record.OriginCheck{
 			Alias: "wiki", Pinned: "corp com.example/wiki@1 d", Status: record.OriginDeprecated, Message: "use 2", Latest: "2", Checked: 5, Attempted: 6, Error: "HTTP 503",
 		}},
@@ -429,6 +430,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/sealed_urls.txt
 		case *BindFiles, *MoveFiles, *ClearFiles:
 			continue // see scripts/files.txt
+		case *SetClockOffsets:
+			continue // see TestDatesAreRightAfterClocksAreCorrected in test/cluster
 		case *PutOriginCheck:
 			continue // see scripts/origin_checks.txt
 		case *RevokeNode:

@@ -73,7 +73,7 @@ func (c *RemoveMember) apply(t *tx) Outcome {
 	}
 	members.remove(t, m)
 	if t.meta.ClusterVersion < OffboardingSince || !t.precedesRestore(m.Started) {
-		t.loseUsage(t.now, record.GapRemoved, c.Node)
+		t.loseUsage(t.date(), record.GapRemoved, c.Node)
 	}
 	t.supersedeProducer(c.Node)
 	return accept()

@@ -31,6 +31,8 @@ type Meta struct {
 	SinceCheck         uint64          `cbor:"11,keyasint,omitempty"` // commands accepted since that check, excluding housekeeping
 	Configuration      []byte          `cbor:"12,keyasint,omitempty"` // opaque Raft configuration; do not modify
 	ConfigurationIndex uint64          `cbor:"13,keyasint,omitempty"` // index of the entry that carried Configuration
+
+	ClockOffsets record.ClockOffsets `cbor:"14,keyasint,omitempty"` // convert log times to dates; do not modify
 }
 
 // writeMeta writes m to w. The configuration rarely changes and may be large, so it is stored under

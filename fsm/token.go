@@ -38,7 +38,7 @@ func (c *PutToken) validate() error { return c.Token.Validate() }
 func (c *PutToken) apply(t *tx) Outcome {
 	k := &c.Token
 	return tokens.save(t, k, c.IfRevision, func(old *record.Token) Outcome {
-		if k.Expires != 0 && k.Expires <= t.now {
+		if k.Expires != 0 && k.Expires <= t.date() {
 			return reject(fault.Invalid, "the expiration time of token %s is in the past", quote(k.Name))
 		}
 		if old != nil { // it can predate the records of holders

@@ -147,7 +147,7 @@ func (t *usageTx) addGap(g record.UsageGap) {
 // loseUsage records that the counts that were uncommitted at a time, and all counts since, are lost.
 func (t *tx) loseUsage(at record.LogTime, reason, node string) {
 	from := record.LogTimeAt(at.Time().Add(-UsageInterval))
-	t.changeUsage(false, func(u *usageTx) { u.addGap(record.UsageGap{From: from, To: t.now, Reason: reason, Node: node}) })
+	t.changeUsage(false, func(u *usageTx) { u.addGap(record.UsageGap{From: from, To: t.date(), Reason: reason, Node: node}) })
 }
 
 // startUsageWithTotals keeps an upgrade from starting to record users.
@@ -172,9 +172,9 @@ func (t *tx) precedesRestore(started record.LogTime) (covered bool) {
 func (t *tx) setUsageMode(mode record.UsageMode) {
 	t.changeUsage(mode == record.UsageOff, func(u *usageTx) {
 		if mode == record.UsageOff {
-			u.OffSince = cmp.Or(u.OffSince, t.now)
+			u.OffSince = cmp.Or(u.OffSince, t.date())
 		} else if u.OffSince != 0 {
-			u.addGap(record.UsageGap{From: u.OffSince, To: t.now, Reason: record.GapOff})
+			u.addGap(record.UsageGap{From: u.OffSince, To: t.date(), Reason: record.GapOff})
 			u.OffSince = 0
 		}
 	})

@@ -69,7 +69,7 @@ func (c *AddUsage) precedesErasure(t *tx, user record.Principal) bool {
 	if e := erasures.get(t, erasureKey(t.scope, erasureOf(user))); e != nil {
 		at = max(at, e.At)
 	}
-	return at != 0 && (c.Applied < at || c.From <= at.Add(erasureMargin))
+	return at != 0 && (c.Applied < at || c.From <= t.meta.ClockOffsets.Date(at).Add(erasureMargin))
 }
 
 func (c *AddUsage) addCalls(t *usageTx) {

@@ -54,6 +54,7 @@ func (c Claims) holder(ctx context.Context, name string, lost func(record.Claim)
 	if err != nil {
 		return held, false, err
 	}
+	held.Acquired = view.Date(held.Acquired) // callers compare it with their clocks
 	member, err := view.Member(held.Node)
 	if err != nil && fault.Of(err) != fault.NotFound {
 		return held, false, err

@@ -144,7 +144,7 @@ func (n *Node) checkCanLead(ctx context.Context) error {
 
 // logEpoch appends EpochStart and waits until it is applied.
 func (n *Node) logEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoch, error) {
-	stamp := max(record.LogTimeAt(n.epochTime()), n.fsm.Meta().LogTime)
+	stamp := max(n.epochTime(), n.fsm.Meta().LogTime)
 	since := time.Now()
 	a := n.logDirect(ctx, r, stamp, n.internalProposal(term, &fsm.EpochStart{
 		Node: n.cfg.Node, Process: n.ident.process, Binary: n.cfg.Binary, Supports: fsm.MaxVersion,
@@ -160,6 +160,7 @@ func (n *Node) logEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoch,
 	}
 	e := &epoch{term: term}
 	e.origin.Store(&logTimeSample{a.outcome.Time, since})
+	n.recordClockOffset(ctx, e) // before any change gets a date
 	return e, nil
 }
 

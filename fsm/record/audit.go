@@ -57,7 +57,12 @@ type ChangeRow struct {
 
 	Former Hash  `cbor:"12,keyasint,omitzero"`  // hash of the previous event as originally written
 	Erased *Hash `cbor:"13,keyasint,omitempty"` // if the event was erased, its original hash
+
+	Offset ClockOffset `cbor:"14,keyasint,omitzero"` // in effect at At, so that the date of the event never changes
 }
+
+// Date returns the date of the event.
+func (r *ChangeRow) Date() LogTime { return r.At.Add(-r.Offset.Ahead()) }
 
 // A ChangeLog summarizes all change events.
 type ChangeLog struct {

@@ -87,7 +87,7 @@ func (t *Timeline) UnmarshalText(b []byte) (err error) {
 
 // LogTime is the timestamp of a log entry, with milliseconds since the Unix epoch in the upper 48
 // bits and a counter in the lower 16. It always increases, because the state machine uses
-// max(previous + 1, the leader's timestamp). All TTL and expiry decisions compare log times.
+// max(previous + 1, the leader's timestamp). It can be ahead of the date; see ClockOffsets.
 type LogTime uint64
 
 // LogTimeAt returns the first LogTime in t's millisecond, or 0 for a time before 1970.

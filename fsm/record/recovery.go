@@ -33,7 +33,7 @@ type Recovery struct {
 	From        Timeline `cbor:"2,keyasint"`           // timeline of the restored state
 	To          Timeline `cbor:"3,keyasint"`           // timeline that the recovery starts
 	Index       uint64   `cbor:"4,keyasint"`           // index of the last restored entry
-	LogTime     LogTime  `cbor:"5,keyasint"`           // log time of that entry
+	LogTime     LogTime  `cbor:"5,keyasint"`           // date of that entry
 	Revocations uint64   `cbor:"6,keyasint,omitempty"` // number of known revocations after that entry
 	Kept        bool     `cbor:"7,keyasint,omitempty"` // true if the revocations were carried over
 }

@@ -37,6 +37,8 @@ type cluster struct {
 	names []string
 	hosts map[string]*host
 
+	setBack atomic.Int64 // by which all wall clocks are set back, in nanoseconds
+
 	// Those that were crashed: they run on, cut off from everything, until they
 	// have noticed.
 	ghosts sync.WaitGroup
@@ -175,7 +177,7 @@ func (h *host) tryStart() error {
 		Timing:          c.plan.timing, SnapshotEntries: c.plan.snapshot, TrailingLogs: c.plan.trailing,
 		CacheBytes: 1 << 20, MemTableBytes: 1 << 20, DigestInterval: 3 * time.Second,
 		FreeDisk:  func() (free, total uint64, err error) { return 50, 100, nil },
-		WallClock: func() time.Time { return time.Now().Add(h.ahead) },
+		WallClock: func() time.Time { return time.Now().Add(h.ahead - time.Duration(h.cluster.setBack.Load())) },
 		Fatal: func(err error) {
 			if !l.crashed.Load() && !l.mayExit.Load() {
 				c.failf("%s stops: %v", h.name, err)

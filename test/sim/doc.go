@@ -38,6 +38,7 @@
 //     given twice, and counters that clients raise by compare-and-set add up.
 //   - Revisions, indexes and log times grow together; log time keeps to the clocks
 //     of the nodes, and no session expires within its TTL.
+//   - After all clocks are set back, and set forward again, the dates of changes follow them.
 //   - After the faults: every node is a voter again, ready within a minute, at the
 //     same index with the same digest; its disk, opened again after a power
 //     failure, holds that state and scrubs clean.

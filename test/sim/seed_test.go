@@ -163,6 +163,9 @@ func simulate(t *testing.T, p plan, r *report) {
 	if n.troubleStorage(); len(r.all()) > 0 || !n.heal() {
 		return
 	}
+	if !n.setClocks() {
+		return
+	}
 	c.readAll(clients)
 	c.converge()
 }
