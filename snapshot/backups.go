@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -196,7 +197,10 @@ func (b Backups) List(ctx context.Context) ([]Backup, error) {
 		}
 		list = append(list, backup)
 	}
-	slices.SortStableFunc(list, func(x, y Backup) int { return compareIDs(x.ID, y.ID) })
+	correctCreated(list)
+	slices.SortStableFunc(list, func(x, y Backup) int {
+		return cmp.Or(x.Created.Compare(y.Created), compareIDs(x.ID, y.ID))
+	})
 	return list, nil
 }
 

@@ -69,7 +69,7 @@ func fileContext(head []byte) string {
 // WriteFile writes a snapshot file to w. If w is a connection, the receiver should store the data
 // with CreateFile. The file is complete only if WriteFile returns nil.
 func WriteFile(w io.Writer, p seal.Policy, s State, stream io.WriterTo, o Origin) error {
-	s.At = s.LogTime.Time()
+	s.At = s.Date().Time()
 	if err := s.Validate(); err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func (b Backups) Save(ctx context.Context, s State, stream io.WriterTo, o Origin
 	if s.Cluster != b.Cluster {
 		return Manifest{}, fault.New(fault.Invalid, "cannot save the state of cluster %s as a backup of cluster %s", s.Cluster, b.Cluster)
 	}
-	s.At = s.LogTime.Time()
+	s.At = s.Date().Time()
 	if err := s.Validate(); err != nil {
 		return Manifest{}, err
 	}

@@ -19,7 +19,7 @@ type State struct {
 	Index       uint64            `json:"index"` // index of the last entry included
 	Term        uint64            `json:"term"`
 	LogTime     record.LogTime    `json:"log_time,string"`
-	At          time.Time         `json:"at"`               // LogTime in readable form; set when written
+	At          time.Time         `json:"at"`               // the date of LogTime; set when written
 	Digest      Digest            `json:"digest"`           // the state machine's digest
 	Counts      map[string]uint64 `json:"counts,omitempty"` // by record kind, such as sessions or upstreams; informational
 
@@ -32,6 +32,9 @@ type State struct {
 	// a KMS or a recovery kit. Release 0.1 rejects this field, but it does not support the
 	// cluster version of such a state anyway.
 	RingKeys []seal.KeyID `json:"ring_keys,omitempty"`
+
+	// ClockOffsets convert the log times of the state to dates. Only states from cluster version 9 have any.
+	ClockOffsets record.ClockOffsets `json:"clock_offsets,omitempty"`
 }
 
 // RootKeys returns the keys that can each open the cluster's key ring, or nil if they are unknown.
@@ -52,10 +55,13 @@ func (s State) Validate() error {
 		return fault.New(fault.Invalid, "a snapshot needs a cluster and a timeline")
 	case s.Index == 0:
 		return fault.New(fault.Invalid, "a snapshot must have an index of at least 1")
-	case !s.At.IsZero() && !s.At.Equal(s.LogTime.Time()):
+	case !s.At.IsZero() && !s.At.Equal(s.Date().Time()):
 		return fault.New(fault.Invalid, "log time %d does not match %v", s.LogTime, s.At)
 	case len(s.Counts) > maxCounts:
 		return fault.New(fault.Invalid, "a snapshot can have at most %d counts, not %d", maxCounts, len(s.Counts))
+	}
+	if err := s.ClockOffsets.Validate(); err != nil {
+		return err
 	}
 	return record.ValidCluster(s.ClusterName)
 }

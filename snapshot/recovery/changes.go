@@ -15,7 +15,7 @@ import (
 type Change struct {
 	Timeline record.Timeline
 	Index    uint64
-	LogTime  record.LogTime
+	LogTime  record.LogTime   // converted to a date
 	Command  string           // command name
 	Removed  []string         // names of the removed records; nil if none
 	Records  []string         // kinds and names of the written or removed records; see fsm.RecordsOf
@@ -34,13 +34,15 @@ func (h *History) Changes(ctx context.Context, from, to time.Time) ([]Change, er
 	var list []Change
 	staged := make(map[record.ID][]byte) // pages of plans
 	for _, c := range h.Chains {
+		start := h.Offsets[c.Timeline].LogTimeAt(from)
+		end := h.logTimeAfter(c.Timeline, to)
 		for _, run := range c.Runs {
 			for i, ref := range run {
-				over := i+1 < len(run) && run[i+1].FirstTime < record.LogTimeAt(from)
-				if over || ref.FirstTime >= logTimeAfter(to) {
+				over := i+1 < len(run) && run[i+1].FirstTime < start
+				if over || ref.FirstTime >= end {
 					continue
 				}
-				found, err := h.changesIn(ctx, ref, from, to, staged)
+				found, err := h.changesIn(ctx, ref, start, end, staged)
 				if err != nil {
 					return nil, err
 				}
@@ -54,7 +56,7 @@ func (h *History) Changes(ctx context.Context, from, to time.Time) ([]Change, er
 	return list, nil
 }
 
-func (h *History) changesIn(ctx context.Context, ref wal.Ref, from, to time.Time, staged map[record.ID][]byte) (list []Change, err error) {
+func (h *History) changesIn(ctx context.Context, ref wal.Ref, start, end record.LogTime, staged map[record.ID][]byte) (list []Change, err error) {
 	segment, err := wal.Open(ctx, h.Store, h.Policy.Ring, ref)
 	if err != nil {
 		return nil, err
@@ -64,7 +66,7 @@ func (h *History) changesIn(ctx context.Context, ref wal.Ref, from, to time.Time
 		if err != nil {
 			return nil, err
 		}
-		if e.Kind != wal.Commands || e.LogTime >= logTimeAfter(to) {
+		if e.Kind != wal.Commands || e.LogTime >= end {
 			continue
 		}
 		envelope, err := fsm.DecodeEnvelope(e.Data)
@@ -73,10 +75,10 @@ func (h *History) changesIn(ctx context.Context, ref wal.Ref, from, to time.Time
 		}
 		for _, p := range envelope.Proposals {
 			records := recordsOf(p.Command, staged)
-			if e.LogTime < record.LogTimeAt(from) || len(records) == 0 && !isCallerRequest(p) {
+			if e.LogTime < start || len(records) == 0 && !isCallerRequest(p) {
 				continue
 			}
-			c := Change{Timeline: ref.Timeline, Index: e.Index, LogTime: e.LogTime, Command: fsm.CommandName(p.Command), Removed: removedBy(p.Command), Count: 1, By: p.Actor}
+			c := Change{Timeline: ref.Timeline, Index: e.Index, LogTime: h.Date(ref.Timeline, e.LogTime), Command: fsm.CommandName(p.Command), Removed: removedBy(p.Command), Count: 1, By: p.Actor}
 			for _, id := range records {
 				c.Records = append(c.Records, id.String())
 			}

@@ -69,11 +69,11 @@ func (h *History) isEmpty() bool {
 	return told
 }
 
-// Until returns the time of the latest restorable point, or a slightly earlier time. It returns
+// Until returns the date of the latest restorable point, or a slightly earlier time. It returns
 // zero if nothing can be restored.
 func (h *History) Until() (newest record.LogTime) {
 	for _, s := range h.Window() {
-		newest = max(newest, s.Until)
+		newest = max(newest, h.Date(s.Timeline, s.Until))
 	}
 	return newest
 }
@@ -85,14 +85,15 @@ func (h *History) Brief() string {
 	if !ok {
 		return h.Cluster.String() + " (no readable backups)"
 	}
-	first := newest.State.LogTime
+	last := h.Date(newest.State.Timeline, newest.State.LogTime)
+	first := last
 	var bytes int64
 	var nodes []string
 	for _, b := range h.List {
 		if b.Damage != nil {
 			continue
 		}
-		first = min(first, b.State.LogTime)
+		first = min(first, h.Date(b.State.Timeline, b.State.LogTime))
 		bytes += b.StoredBytes()
 		if node, _, _ := strings.Cut(b.Creator, " "); node != "" && !slices.Contains(nodes, node) {
 			nodes = append(nodes, node)
@@ -108,7 +109,7 @@ func (h *History) Brief() string {
 	slices.Sort(nodes)
 	const layout = "2006-01-02 15:04Z"
 	return fmt.Sprintf("%s (%s to %s, %d backups, %d KiB total, %s, by %s)", h.Cluster, first.Time().UTC().Format(layout),
-		max(h.Until(), newest.State.LogTime).Time().UTC().Format(layout), len(h.List), (bytes+1023)>>10, contents(newest.State.Counts), strings.Join(nodes, ", "))
+		max(h.Until(), last).Time().UTC().Format(layout), len(h.List), (bytes+1023)>>10, contents(newest.State.Counts), strings.Join(nodes, ", "))
 }
 
 // contents formats the record counts of a state.

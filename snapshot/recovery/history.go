@@ -22,6 +22,9 @@ type History struct {
 	List   []snapshot.Backup // oldest first; includes corrupt backups
 	Chains []wal.Chain       // ordered by timeline
 	Labels []wal.Label
+
+	Offsets      snapshot.Offsets
+	offsetDamage error // set if Offsets can be incomplete
 }
 
 // ReadHistory returns the history of b's cluster in b's destination.
@@ -36,6 +39,9 @@ func ReadHistory(ctx context.Context, b snapshot.Backups) (*History, error) {
 		return nil, err
 	}
 	h.Chains = wal.Chains(refs)
+	if err := h.readOffsets(ctx); err != nil {
+		return nil, err
+	}
 	h.Labels, err = wal.Labels(ctx, b.Store, b.Cluster)
 	return h, err
 }
@@ -147,7 +153,7 @@ func (h *History) Outside(what string) error {
 	}
 	var parts []string
 	for _, s := range window[max(0, len(window)-maxStretches):] {
-		parts = append(parts, describe(s))
+		parts = append(parts, h.describe(s))
 	}
 	return fault.New(fault.NotFound, "%s cannot be restored; restorable ranges: %s", what, strings.Join(parts, "; ")).
 		WithHint("use --latest to restore the latest point")
@@ -156,11 +162,13 @@ func (h *History) Outside(what string) error {
 // maxStretches is the maximum number of ranges listed in an error. The latest ranges are listed.
 const maxStretches = 5
 
-func describe(s wal.Stretch) string {
+func (h *History) describe(s wal.Stretch) string {
+	from := stamp(h.Date(s.Timeline, s.From))
+	until := stamp(h.Date(s.Timeline, s.Until))
 	if s.First == s.Last {
-		return fmt.Sprintf("index %d of timeline %s (%s)", s.First, s.Timeline, stamp(s.From))
+		return fmt.Sprintf("index %d of timeline %s (%s)", s.First, s.Timeline, from)
 	}
-	return fmt.Sprintf("index %d to %d of timeline %s (%s to %s or later)", s.First, s.Last, s.Timeline, stamp(s.From), stamp(s.Until))
+	return fmt.Sprintf("index %d to %d of timeline %s (%s to %s or later)", s.First, s.Last, s.Timeline, from, until)
 }
 
 func stamp(t record.LogTime) string { return t.Time().Format("2006-01-02T15:04:05.000Z07:00") }

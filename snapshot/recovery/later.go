@@ -28,6 +28,7 @@ type Point struct {
 // empty.
 type Later struct {
 	Newest  record.LogTime    // log time of the latest state compared; 0 if none
+	Until   record.LogTime    // date of the latest state compared; 0 if none
 	Unknown []string          // reasons why revocations may be missing
 	Records []*fsm.LaterState // for fsm.Merge
 
@@ -68,13 +69,14 @@ func (h *History) ReadLaterThan(ctx context.Context, at Point, restored *fsm.Vie
 		}
 		read = append(read, p.From)
 	}
+	date := h.Date(at.Timeline, at.LogTime) // timelines can have different offsets
 	for _, s := range slices.Backward(h.Window()) {
-		if s.Timeline != at.Timeline && s.Until > at.LogTime && !slices.Contains(others, s.Timeline) {
+		if s.Timeline != at.Timeline && h.Date(s.Timeline, s.Until) > date && !slices.Contains(others, s.Timeline) {
 			others = append(others, s.Timeline)
 		}
 	}
 	for _, timeline := range h.Timelines() {
-		if len(h.bases(timeline)) == 0 && timeline != at.Timeline && !slices.Contains(read, timeline) && h.continuesAfter(timeline, at.LogTime) {
+		if len(h.bases(timeline)) == 0 && timeline != at.Timeline && !slices.Contains(read, timeline) && h.continuesAfter(timeline, h.Offsets[timeline].LogTime(date)) {
 			l.Unknown = append(l.Unknown, fmt.Sprintf("timeline %s is newer but has no usable backup", timeline))
 		}
 	}
@@ -95,7 +97,10 @@ func (h *History) ReadLaterThan(ctx context.Context, at Point, restored *fsm.Vie
 
 // endsBefore reports whether a node's data has changes after both the point and the archive of its timeline.
 func (h *History) endsBefore(ctx context.Context, p *Plan, at Point) bool {
-	if p.From == at.Timeline && p.Last.Index <= at.Index || p.From != at.Timeline && p.LastTime <= at.LogTime {
+	if p.From == at.Timeline && p.Last.Index <= at.Index {
+		return false
+	}
+	if p.From != at.Timeline && p.ClockOffsets.Date(p.LastTime) <= h.Date(at.Timeline, at.LogTime) {
 		return false
 	}
 	end, err := h.Plan(ctx, Until{Latest: true, Timeline: p.From})
@@ -127,6 +132,7 @@ func (l *Later) add(view, restored *fsm.View) error {
 	}
 	l.Records = append(l.Records, records)
 	l.states, l.Newest = append(l.states, state), max(l.Newest, view.Meta().LogTime)
+	l.Until = max(l.Until, view.Date(view.Meta().LogTime))
 	return erasedUsers(view, state, state.erasures, l.erased)
 }
 

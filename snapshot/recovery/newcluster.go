@@ -60,6 +60,8 @@ type Plan struct {
 	Commands  int            // number of commands in those entries
 	Skips     bool           // Survivor.Skip is in the log tail and will be skipped
 	LastTime  record.LogTime // time of the last entry to replay; LogTime if there are no entries
+
+	ClockOffsets record.ClockOffsets // of the state
 }
 
 // NewPlan reads the survivor's state and log and returns a recovery plan. If an entry cannot be
@@ -78,6 +80,7 @@ func NewPlan(ctx context.Context, s Survivor) (_ *Plan, err error) {
 		survivor: s,
 		Cluster:  meta.ClusterName, ClusterID: meta.ClusterID, From: meta.Timeline,
 		State: Position{meta.Term, meta.Index}, LogTime: meta.LogTime, LastTime: meta.LogTime,
+		ClockOffsets: meta.ClockOffsets,
 	}
 	p.Last = p.State
 	if s.Log.Compare(p.Last) > 0 {

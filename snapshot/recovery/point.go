@@ -96,6 +96,9 @@ func (h *History) Plan(ctx context.Context, u Until) (*PointPlan, error) {
 	if err := u.Validate(); err != nil {
 		return nil, err
 	}
+	if !u.Time.IsZero() && h.offsetDamage != nil {
+		return nil, h.offsetDamage
+	}
 	s, u, err := h.find(u)
 	if err != nil {
 		return nil, err
@@ -136,7 +139,7 @@ func (h *History) find(u Until) (wal.Stretch, Until, error) {
 			continue
 		}
 		switch {
-		case u.Latest, u.Index > 0 && (s.Covers(u.Index) || h.missing(s, u) != nil), !u.Time.IsZero() && s.From < logTimeAfter(u.Time):
+		case u.Latest, u.Index > 0 && (s.Covers(u.Index) || h.missing(s, u) != nil), !u.Time.IsZero() && s.From < h.logTimeAfter(s.Timeline, u.Time):
 			found = append(found, s)
 		}
 	}
@@ -145,7 +148,7 @@ func (h *History) find(u Until) (wal.Stretch, Until, error) {
 	}
 	best, other := h.choose(found, u)
 	if other != nil {
-		return wal.Stretch{}, u, fault.New(fault.Invalid, "%s is on more than one timeline: %s; %s", what, describe(*other), describe(best)).
+		return wal.Stretch{}, u, fault.New(fault.Invalid, "%s is on more than one timeline: %s; %s", what, h.describe(*other), h.describe(best)).
 			WithHint("choose one with --timeline")
 	}
 	return best, u, nil
@@ -163,15 +166,15 @@ func (h *History) choose(found []wal.Stretch, u Until) (best wal.Stretch, other 
 	began, ended := map[record.Timeline]record.LogTime{}, map[record.Timeline]record.LogTime{}
 	for _, s := range h.Window() {
 		if ended[s.Timeline] == 0 {
-			began[s.Timeline] = s.From
+			began[s.Timeline] = h.Date(s.Timeline, s.From)
 		}
-		ended[s.Timeline] = s.Until
+		ended[s.Timeline] = h.Date(s.Timeline, s.Until)
 	}
 	reach := func(s wal.Stretch) record.LogTime {
 		if u.Time.IsZero() {
 			return ended[s.Timeline]
 		}
-		return min(ended[s.Timeline], logTimeAfter(u.Time))
+		return min(ended[s.Timeline], record.LogTimeAt(u.Time).Add(time.Millisecond))
 	}
 	for _, s := range found {
 		if reach(s) >= reach(best) {
@@ -200,10 +203,8 @@ func (h *History) label(u Until) (found wal.Label, err error) {
 	return found, nil
 }
 
-// logTimeAfter returns the first log time after t's millisecond.
-func logTimeAfter(t time.Time) record.LogTime {
-	return record.LogTimeAt(t.Truncate(time.Millisecond).Add(time.Millisecond))
-}
+// end returns the first log time after the target, which must be a time.
+func (p *PointPlan) end() record.LogTime { return p.history.logTimeAfter(p.From, p.Until.Time) }
 
 // missing returns an error if data is missing between the end of s and the target. A target in a
 // gap is treated like a target in a corrupt segment: the earlier entries can be restored, but only
@@ -229,7 +230,8 @@ func (h *History) missing(s wal.Stretch, u Until) error {
 func (h *History) checkBaseBackups(s wal.Stretch) error {
 	for _, c := range h.Chains {
 		end := c.Runs[len(c.Runs)-1]
-		if end[len(end)-1].FirstTime > s.Until && len(h.bases(c.Timeline)) == 0 {
+		later := h.Date(c.Timeline, end[len(end)-1].FirstTime) > h.Date(s.Timeline, s.Until)
+		if later && len(h.bases(c.Timeline)) == 0 {
 			return holeBehind(s, fmt.Sprintf("timeline %s is newer but has no usable backup", c.Timeline))
 		}
 	}
@@ -286,8 +288,8 @@ func (p *PointPlan) locate(ctx context.Context, s wal.Stretch, hole error) error
 	if !reached && p.Damage == nil {
 		p.Damage = hole
 	}
-	if !p.Until.Time.IsZero() && !reached && p.Damage == nil && logTimeAfter(p.Until.Time) > p.LogTime+1<<16 {
-		return p.history.Outside(p.Until.String() + ", after the latest archived change (" + stamp(p.LogTime) + "),")
+	if !p.Until.Time.IsZero() && !reached && p.Damage == nil && p.end() > p.LogTime+1<<16 {
+		return p.history.Outside(p.Until.String() + ", after the latest archived change (" + stamp(p.history.Date(p.From, p.LogTime)) + "),")
 	}
 	return nil
 }
@@ -298,7 +300,7 @@ func (p *PointPlan) wants(index uint64, at record.LogTime) bool {
 	case u.Index > 0:
 		return index <= u.Index
 	case !u.Time.IsZero():
-		return at < logTimeAfter(u.Time)
+		return at < p.end()
 	}
 	return true
 }
@@ -350,7 +352,7 @@ func (p *PointPlan) tail() []wal.Ref {
 	i := len(p.run)
 	for i > 0 {
 		i--
-		if r := p.run[i]; p.Until.Index > 0 && r.First <= p.Until.Index || !p.Until.Time.IsZero() && r.FirstTime < logTimeAfter(p.Until.Time) {
+		if r := p.run[i]; p.Until.Index > 0 && r.First <= p.Until.Index || !p.Until.Time.IsZero() && r.FirstTime < p.end() {
 			break
 		}
 		if p.Until.Latest {

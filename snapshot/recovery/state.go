@@ -32,11 +32,13 @@ func StateOf(v *fsm.View) (snapshot.State, error) {
 		Cluster: meta.ClusterID, ClusterName: meta.ClusterName, Timeline: meta.Timeline,
 		Index: meta.Index, Term: meta.Term, LogTime: meta.LogTime, Digest: snapshot.Digest(meta.Digest),
 		Counts: map[string]uint64{"sessions": sessions, "upstreams": upstreams, "tokens": tokens},
+
+		ClockOffsets: meta.ClockOffsets,
 	}
 	if err := recordRootKeys(v, &s); err != nil {
 		return snapshot.State{}, err
 	}
-	s.At = s.LogTime.Time()
+	s.At = s.Date().Time()
 	return s, s.Validate()
 }
 

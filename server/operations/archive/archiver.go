@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -51,6 +52,7 @@ func (a *Archiver) Run(ctx context.Context, term raftnode.Term) error {
 type run struct {
 	*Archiver
 	term    uint64
+	offsets record.LogTime  // when the archived clock offsets were measured; 0 until they are archived
 	labels  map[string]bool // object names of archived labels; nil until loaded
 	sealed  *sealed         // segment being delivered; nil if none
 	missing time.Time       // when the search for entries missing locally began; zero if none are missing

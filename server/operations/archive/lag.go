@@ -44,14 +44,14 @@ func (a *Archiver) lag(at archivePosition) (Lag, error) {
 	}
 	from := max(at.Last+1, span.First) // only entries in the local log can be scanned
 	lag := Lag{Bytes: a.raftLog.LogBytes()}
-	behind := a.scan.logTimeLag(at.now, time.Now())
+	behind := a.scan.logTimeLag(at.offsets.Date(at.now), time.Now())
 	if span.Applied <= at.Last {
 		return lag, nil
 	}
 	lag.Entries = span.Applied - at.Last
 	oldest, err := a.scan.oldest(a.raftLog, from, span)
 	if oldest != 0 {
-		lag.Since = oldest.Time().Add(behind)
+		lag.Since = at.offsets.Date(oldest).Time().Add(behind)
 	}
 	return lag, err
 }
@@ -76,7 +76,7 @@ type lagScan struct {
 func (s *lagScan) logTimeLag(newest record.LogTime, now time.Time) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if newest > s.newest {
+	if newest != s.newest {
 		s.newest, s.behind = newest, 0
 		if newest.Time().Before(s.measuredAt) {
 			s.behind = now.Sub(newest.Time())

@@ -117,7 +117,7 @@ func (a *Archiver) Collect(out chan<- prometheus.Metric) {
 	send(descGaps, float64(at.recentGaps(a.current().History, time.Now())))
 	send(descSpoolMax, float64(a.pitr.SpoolBytes))
 	if at.Sequence > 0 {
-		send(descSuccess, seconds(at.Advanced.Time()))
+		send(descSuccess, seconds(at.offsets.Date(at.Advanced).Time()))
 	}
 	lag, err := a.lag(at)
 	if err != nil {
@@ -130,7 +130,7 @@ func (a *Archiver) Collect(out chan<- prometheus.Metric) {
 
 // recentGaps returns the number of gaps, or 0 if the latest gap is older than retention.
 func (p archivePosition) recentGaps(retention time.Duration, now time.Time) uint64 {
-	if p.Gapped.Add(retention).Time().Before(now) {
+	if p.offsets.Date(p.Gapped).Add(retention).Time().Before(now) {
 		return 0
 	}
 	return p.Gaps

@@ -145,6 +145,7 @@ type archivePosition struct {
 	cluster record.ID
 	now     record.LogTime // log time of the latest entry
 	sealed  record.LogTime // when the key ring last changed
+	offsets record.ClockOffsets
 	record.Archive
 }
 
@@ -167,5 +168,5 @@ func (b *Backups) position(ctx context.Context) (archivePosition, error) {
 	a, err := view.Archive()
 	b.expect(a)
 	ring, _ := view.KeyRing() // a new cluster has none
-	return archivePosition{cluster: view.Meta().ClusterID, now: view.Meta().LogTime, sealed: ring.Updated, Archive: a}, err
+	return archivePosition{cluster: view.Meta().ClusterID, now: view.Meta().LogTime, sealed: ring.Updated, offsets: view.Meta().ClockOffsets, Archive: a}, err
 }

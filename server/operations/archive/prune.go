@@ -83,7 +83,7 @@ func (p PrunedArchive) Bytes() (n int64) {
 	return n
 }
 
-// expired returns what can be deleted while every restorable point from since onward stays
+// expired returns what can be deleted while every restorable point from the date since onward stays
 // restorable, and the backups that those points need.
 func (s *Survey) expired(since record.LogTime) (needed map[baseName]bool, gone PrunedArchive) {
 	needed = map[baseName]bool{}
@@ -95,14 +95,14 @@ func (s *Survey) expired(since record.LogTime) (needed map[baseName]bool, gone P
 			gone.Segments = append(gone.Segments, c.Orphans...)
 			continue
 		}
-		bases, expired := c.Retain(s.Bases(c.Timeline), since)
+		bases, expired := c.Retain(s.Bases(c.Timeline), s.Offsets[c.Timeline].LogTime(since))
 		gone.Segments = append(gone.Segments, expired...)
 		for _, b := range bases {
 			needed[baseName{c.Timeline, b.Index}] = true
 		}
 	}
 	for _, l := range s.Labels {
-		if l.LogTime < since && !s.restorable(l) {
+		if s.Offsets[l.Timeline].Date(l.LogTime) < since && !s.restorable(l) {
 			gone.Labels = append(gone.Labels, l)
 		}
 	}
@@ -114,11 +114,11 @@ func (s *Survey) expired(since record.LogTime) (needed map[baseName]bool, gone P
 // the abandoned one.
 func (s *Survey) abandoned(c wal.Chain, since record.LogTime) bool {
 	current := s.Chain(s.Timeline).Runs
-	if len(current) == 0 || current[0][0].FirstTime >= since || wal.CompareTimelines(c.Timeline, s.Timeline) >= 0 {
+	if len(current) == 0 || s.Offsets[s.Timeline].Date(current[0][0].FirstTime) >= since || wal.CompareTimelines(c.Timeline, s.Timeline) >= 0 {
 		return false
 	}
 	end := c.Runs[len(c.Runs)-1]
-	return end[len(end)-1].FirstTime < since
+	return s.Offsets[c.Timeline].Date(end[len(end)-1].FirstTime) < since
 }
 
 // A baseName identifies a base backup by timeline and index.

@@ -216,7 +216,7 @@ func (p archivePosition) backedUp(now time.Time) time.Time {
 	if p.Backup == nil {
 		return time.Time{}
 	}
-	return doneAt(p.Backup.Taken.Time(), snapshot.Begun(p.Backup.ID), now)
+	return doneAt(p.offsets.Date(p.Backup.Taken).Time(), snapshot.Begun(p.Backup.ID), now)
 }
 
 // doneAt returns when an event happened, given its recorded log time and a node's wall clock
@@ -232,7 +232,7 @@ func doneAt(noted, clock, now time.Time) time.Time {
 // verified returns when a backup last passed verification at level l, or zero if none has.
 func (p archivePosition) verified(l snapshot.Level) time.Time {
 	if v := p.Verified(depths[l]); v != nil {
-		return v.At.Time()
+		return p.offsets.Date(v.At).Time()
 	}
 	return time.Time{}
 }
@@ -247,7 +247,7 @@ func (p archivePosition) passed(l snapshot.Level) bool {
 // predatesReseal reports whether the key ring was sealed after the latest backup and the latest drill. A token
 // or KMS can then have another key under the same name, which does not open the backup.
 func (p archivePosition) predatesReseal() bool {
-	return p.Backup != nil && p.sealed > p.Backup.Taken && p.sealed.Time().After(p.verified(snapshot.LevelDrill))
+	return p.Backup != nil && p.sealed > p.Backup.Taken && p.offsets.Date(p.sealed).Time().After(p.verified(snapshot.LevelDrill))
 }
 
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/blob"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/wal"
 )
 
@@ -63,7 +64,8 @@ func (b *Backups) Sealed(ctx context.Context) (list []Sealed, err error) {
 func sampled(i, n int) bool { return i == n-1 || i%((n+maxSamples-1)/maxSamples) == 0 }
 
 func (b *Backups) sealedSegment(ctx context.Context, ref wal.Ref) Sealed {
-	s := Sealed{Segment: true, Name: fmt.Sprintf("%d of timeline %s", ref.Sequence, ref.Timeline), At: ref.FirstTime.Time()}
+	date := raftnode.ClockOffsets(ctx, b.replica).Date(ref.FirstTime)
+	s := Sealed{Segment: true, Name: fmt.Sprintf("%d of timeline %s", ref.Sequence, ref.Timeline), At: date.Time()}
 	s.Head, s.Err = segmentHead(ctx, b.c.Store, ref)
 	if s.Err == nil {
 		info, err := seal.Inspect(bytes.NewReader(s.Head))

@@ -60,7 +60,25 @@ func (r *run) deliver(ctx context.Context, s *sealed) (done bool, err error) {
 	if err := r.storeLabels(ctx, s); err != nil {
 		return false, err
 	}
+	if err := r.storeClockOffsets(ctx, s); err != nil {
+		return false, err
+	}
 	return r.advance(ctx, s)
+}
+
+// storeClockOffsets uploads the clock offsets if they have changed. It runs before the segment is recorded,
+// so that every recorded change has its date.
+func (r *run) storeClockOffsets(ctx context.Context, s *sealed) error {
+	offsets := raftnode.ClockOffsets(ctx, r.replica)
+	found := offsets.Latest().Found
+	if found <= r.offsets {
+		return nil
+	}
+	if err := wal.PutClockOffsets(ctx, r.c.Store, s.Header.Cluster, s.Header.Timeline, offsets); err != nil {
+		return err
+	}
+	r.offsets = found
+	return nil
 }
 
 // store uploads a segment and reads it back to verify that it was stored intact.

@@ -20,8 +20,9 @@ type Status struct {
 	Archive     record.Archive // as recorded in the replicated state
 	Lag         Lag
 	Schedule    Schedule
-	Survey      *Survey // contents of the destination; nil if Problem is set
-	Problem     error   // why the destination could not be read
+	Survey      *Survey             // contents of the destination; nil if Problem is set
+	Offsets     record.ClockOffsets // of Archive
+	Problem     error               // why the destination could not be read
 
 	NewestPlain bool // the latest backup is not encrypted, although this node encrypts backups
 }
@@ -30,7 +31,7 @@ type Status struct {
 // The points that are restored from them need that key too.
 type Locked struct {
 	Backups     int
-	From, Until record.LogTime // log times of the first and last backup
+	From, Until record.LogTime // dates of the first and last backup
 	Keys        []seal.KeyID   // any one of these keys opens them
 	Kit         bool           // the configured recovery kit is among the keys
 	Rejected    bool           // this node has a token or KMS with such an ID, but it does not decrypt them
@@ -47,7 +48,7 @@ func (a *Archiver) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	s := Status{PITR: a.pitr, Destination: a.c.Store.String(), Archive: at.Archive, Schedule: a.current().Schedule}
+	s := Status{PITR: a.pitr, Destination: a.c.Store.String(), Archive: at.Archive, Offsets: at.offsets, Schedule: a.current().Schedule}
 	s.PITR.Retention = a.current().History
 	if s.Lag, err = a.lag(at); err != nil {
 		return Status{}, err
@@ -61,7 +62,7 @@ func (a *Archiver) Status(ctx context.Context) (Status, error) {
 		s.Survey.Locked, s.NewestPlain = a.addLocked(s.Survey.Locked, b.Manifest, i < rejected), a.plain(b.Manifest)
 	}
 	if n := len(s.Survey.Locked); n > 0 {
-		s.Survey.Locked[n-1].Latest = s.Survey.Locked[n-1].Until == good[len(good)-1].State.LogTime
+		s.Survey.Locked[n-1].Latest = s.Survey.Locked[n-1].Until == good[len(good)-1].State.Date()
 	}
 	return s, nil
 }
@@ -99,18 +100,19 @@ func (b *Backups) addLocked(list []Locked, m snapshot.Manifest, rejected bool) [
 		}
 	}
 	if n := len(list); n > 0 && seal.SameKeys(list[n-1].Keys, keys) && list[n-1].Rejected == rejected {
-		list[n-1].Backups, list[n-1].Until = list[n-1].Backups+1, m.State.LogTime
+		list[n-1].Backups++
+		list[n-1].Until = m.State.Date()
 		return list
 	}
 	kit := slices.ContainsFunc(b.c.Policy.Ring.Kits(), func(k seal.PublicKit) bool { return slices.Contains(keys, k.ID()) })
-	return append(list, Locked{1, m.State.LogTime, m.State.LogTime, keys, kit, rejected, false})
+	return append(list, Locked{1, m.State.Date(), m.State.Date(), keys, kit, rejected, false})
 }
 
 // A Point is a landmark on a timeline that helps an operator choose a recovery target.
 type Point struct {
 	Timeline record.Timeline
 	Index    uint64
-	LogTime  record.LogTime // lower bound, to the millisecond; 0 if unknown
+	LogTime  record.LogTime // lower bound of the date, to the millisecond; 0 if unknown
 	Kind     PointKind
 	Name     string // backup ID or label name
 	Last     uint64 // last index of a gap
@@ -145,6 +147,9 @@ func (s *Survey) Points(since time.Time, interval time.Duration) []Point {
 	}
 	for _, c := range s.Chains {
 		list = append(list, logPoints(c, stretches, interval)...)
+	}
+	for i, p := range list {
+		list[i].LogTime = s.Offsets[p.Timeline].Date(p.LogTime)
 	}
 	from := record.LogTimeAt(since)
 	list = slices.DeleteFunc(list, func(p Point) bool { return p.LogTime < from })

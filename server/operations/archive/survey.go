@@ -24,8 +24,9 @@ type Survey struct {
 	Backups  []snapshot.Backup // oldest first, including damaged backups
 	Labels   []wal.Label       // ordered by timeline and index
 	Named    []record.Label    // labels of the current timeline that should be in Labels
-	Promise  record.LogTime    // start of the point-in-time recovery window
-	Locked   []Locked          // backups that this node's keys cannot restore, oldest first; set by Archiver.Status
+	Offsets  snapshot.Offsets
+	Promise  record.LogTime // date of the start of the point-in-time recovery window
+	Locked   []Locked       // backups that this node's keys cannot restore, oldest first; set by Archiver.Status
 }
 
 // Survey lists the contents of the destination. It reads the replicated state first, then lists
@@ -36,6 +37,7 @@ func (b *Backups) Survey(ctx context.Context) (*Survey, error) {
 		return nil, err
 	}
 	s := &Survey{Cluster: backups.Cluster, Promise: record.LogTimeAt(time.Now().Add(-b.current().History))}
+	s.Offsets = make(snapshot.Offsets)
 	if s.Archive, err = b.archive(ctx, s); err != nil { // must precede the listings
 		return nil, err
 	}
@@ -48,6 +50,9 @@ func (b *Backups) Survey(ctx context.Context) (*Survey, error) {
 		return nil, err
 	}
 	s.Backups, err = backups.List(ctx)
+	for _, backup := range s.Backups {
+		s.Offsets.Add(backup.State.Timeline, backup.State.ClockOffsets)
+	}
 	return s, err
 }
 
@@ -55,7 +60,7 @@ func (b *Backups) Survey(ctx context.Context) (*Survey, error) {
 // the replicated state, segments missing from the end of a timeline cannot be detected. Points
 // older than retention may have been pruned.
 func SurveyOf(h *recovery.History, retention time.Duration) *Survey {
-	s := &Survey{Cluster: h.Cluster, Promise: record.LogTimeAt(time.Now().Add(-retention)), Chains: h.Chains, Backups: h.List, Labels: h.Labels}
+	s := &Survey{Cluster: h.Cluster, Promise: record.LogTimeAt(time.Now().Add(-retention)), Chains: h.Chains, Backups: h.List, Labels: h.Labels, Offsets: h.Offsets}
 	if list := h.Timelines(); len(list) > 0 {
 		s.Timeline = list[len(list)-1]
 	}
@@ -79,7 +84,9 @@ func (b *Backups) archive(ctx context.Context, s *Survey) (record.Archive, error
 		return record.Archive{}, err
 	}
 	defer view.Close()
-	s.Timeline, s.Now = view.Meta().Timeline, view.Meta().LogTime
+	s.Timeline = view.Meta().Timeline
+	s.Now = view.Meta().LogTime
+	s.Offsets.Add(s.Timeline, view.Meta().ClockOffsets)
 	a, err := view.Archive()
 	if err != nil {
 		return a, err
@@ -219,7 +226,7 @@ func (s *Survey) Gaps() []Gap {
 // pruned.
 func (s *Survey) lostFront(run wal.Run, bases []wal.Base) bool {
 	front := run[:1]
-	return front[0].Sequence > 1 && front[0].FirstTime > s.Promise &&
+	return front[0].Sequence > 1 && s.Offsets[front[0].Timeline].Date(front[0].FirstTime) > s.Promise &&
 		!slices.ContainsFunc(bases, func(b wal.Base) bool { return front.Follows(b.Index) })
 }
 

@@ -44,23 +44,34 @@ func (c *Cluster) RestoreInMemory(label string) {
 // RestoreWithPlan is like RestoreInMemory, with the given value of --keep-revocations. It returns the plan.
 func (c *Cluster) RestoreWithPlan(label string, keep bool) *mcprafttest.RecoveryReport {
 	c.T.Helper()
+	return c.restore(recovery.Until{Label: label}, keep)
+}
+
+// RestoreToTime is like RestoreInMemory, for the state at a time.
+func (c *Cluster) RestoreToTime(at time.Time) {
+	c.T.Helper()
+	c.restore(recovery.Until{Time: at}, true)
+}
+
+func (c *Cluster) restore(until recovery.Until, keep bool) *mcprafttest.RecoveryReport {
+	c.T.Helper()
 	_, err := c.Client(c.Leader()).FlushPITR(c.T.Context())
 	c.check(err)
 	c.LoseAll()
 	report := &mcprafttest.RecoveryReport{Kept: keep}
-	c.recover(c.Nodes[0], label, report)
+	c.recover(c.Nodes[0], until, report)
 	c.StartAll()
 	return report
 }
 
 // recover builds the data directory of a node from the archive.
-func (c *Cluster) recover(n *Node, label string, report *mcprafttest.RecoveryReport) {
+func (c *Cluster) recover(n *Node, until recovery.Until, report *mcprafttest.RecoveryReport) {
 	ctx, d := c.T.Context(), current.(*virtual).diskOf(n)
 	root, err := seal.LoadRing(filepath.Join(c.Dir, "keys"))
 	c.check(err)
 	histories, _, err := recovery.Find(ctx, snapshot.Backups{Store: blob.OpenFolder(c.archiveDir(), nil), Policy: seal.Policy{Ring: root}}, c.Name)
 	c.check(err)
-	plan, err := histories[0].Plan(ctx, recovery.Until{Label: label})
+	plan, err := histories[0].Plan(ctx, until)
 	c.check(err)
 	diskID, now := raftnode.NewDisk(), record.LogTimeAt(time.Now())
 	reached, err := plan.Run(ctx, recovery.Target{Dir: "/recovered", Configuration: raftnode.SoleVoter(n.ID, diskID)}, now, recovery.ReplayOptions{FS: d.fs})
@@ -69,7 +80,7 @@ func (c *Cluster) recover(n *Node, label string, report *mcprafttest.RecoveryRep
 		later := histories[0].ReadLaterThan(ctx, recovery.Point{Timeline: plan.From, Index: plan.Index, LogTime: reached.LogTime}, view, d.fs, "/scratch")
 		done, err := report.Compare(&later, view)
 		done.Merge.Reseal, done.Merge.Keys = keyring.ValueResealer(root), keyring.KeyRevoker(root)
-		done.Event = record.Recovery{Command: "pitr restore", From: plan.From, To: plan.To, Index: plan.Index, LogTime: reached.LogTime, Kept: report.Kept}
+		done.Event = record.Recovery{Command: "pitr restore", From: plan.From, To: plan.To, Index: plan.Index, LogTime: view.Date(reached.LogTime), Kept: report.Kept}
 		return done, err
 	}))
 	_, err = raftnode.Found(raftnode.OfflineConfig{Dir: d.dir, FS: d.fs, OpenLog: d.openLog}, raftnode.Founding{State: reached.Dir, Node: n.ID, Disk: diskID})

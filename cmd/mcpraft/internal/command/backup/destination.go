@@ -95,7 +95,7 @@ func withDecryptableBackupHint(h *recovery.History, refusal error) error {
 	e := fault.As(refusal)
 	for _, b := range slices.Backward(h.List) {
 		if b.Good() && h.HasKey(b.Manifest) == nil {
-			return fault.New(e.Kind, "%v", refusal).WithHint("%s; without either, the latest backup that can be decrypted is from %s: mcpraft snapshot restore --backup %s", e.Hint, logTime(b.State.LogTime), b.ID)
+			return fault.New(e.Kind, "%v", refusal).WithHint("%s; without either, the latest backup that can be decrypted is from %s: mcpraft snapshot restore --backup %s", e.Hint, logTime(b.State.Date()), b.ID)
 		}
 	}
 	return fault.New(e.Kind, "%v", refusal).WithHint("%s; without either, no backup in the destination can be decrypted", e.Hint)

@@ -289,7 +289,7 @@ func forceNewCluster(ctx context.Context, a *cli.App, o *raftnode.Offline, dir s
 		DryRun: flags.dryRun, DataDir: dir, Node: o.Identity().Node,
 		Cluster: plan.Cluster, ClusterID: plan.ClusterID.String(), From: plan.From.String(), To: plan.To.String(),
 		Last: offlinePosition(plan.Last), State: offlinePosition(plan.State),
-		Entries: plan.Entries, Commands: plan.Commands, Skipped: flags.skip, LastTime: logTime(plan.LastTime),
+		Entries: plan.Entries, Commands: plan.Commands, Skipped: flags.skip, LastTime: logTime(plan.ClockOffsets.Date(plan.LastTime)),
 		Kept: flags.keepRevocations, AuditFrom: dir,
 	}
 	result.findArchive(ctx, a, destinationFlags{ConfigFlags: flags.ConfigFlags}, plan.ClusterID)

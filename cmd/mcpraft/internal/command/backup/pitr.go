@@ -481,7 +481,7 @@ func archivedLabels(ctx context.Context, h *recovery.History) adminapi.Page[admi
 	slices.SortStableFunc(labels, func(a, b wal.Label) int { return strings.Compare(a.Name, b.Name) })
 	page := adminapi.Page[adminapi.PITRLabel]{Items: []adminapi.PITRLabel{}}
 	for _, l := range labels {
-		shown := adminapi.PITRLabel{Name: l.Name, Timeline: l.Timeline.String(), Index: l.Index, At: logTime(l.LogTime), Archived: true}
+		shown := adminapi.PITRLabel{Name: l.Name, Timeline: l.Timeline.String(), Index: l.Index, At: logTime(h.Date(l.Timeline, l.LogTime)), Archived: true}
 		if by, err := h.LabelledBy(ctx, l); err == nil {
 			shown.By = by.String()
 		}

@@ -218,7 +218,9 @@ func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (_ RestoredP
 	}); err != nil {
 		return RestoredPoint{}, err
 	}
-	result.LogTime, result.Base, result.lostKeys = logTime(reached.LogTime), reached.Base, r.bootstrapTarget.keys.lost
+	result.LogTime = logTime(h.Date(plan.From, reached.LogTime))
+	result.Base = reached.Base
+	result.lostKeys = r.bootstrapTarget.keys.lost
 	if reached.Stopped != nil {
 		result.Index, result.Damage = reached.Index, reached.Stopped.Error()
 	}
@@ -236,11 +238,11 @@ func pointOf(h *recovery.History, plan *recovery.PointPlan, r *pointRestore) Res
 	result := RestoredPoint{
 		DryRun: r.dryRun, Target: r.until.String(), DataDir: r.bootstrapTarget.into, Node: r.bootstrapTarget.node,
 		Cluster: plan.Cluster, ClusterID: h.Cluster.String(), From: plan.From.String(), To: plan.To.String(),
-		Index: plan.Index, LogTime: logTime(plan.LogTime), Base: plan.Bases[0].ID, Segments: len(plan.Segments), Bytes: plan.Bytes,
+		Index: plan.Index, LogTime: logTime(h.Date(plan.From, plan.LogTime)), Base: plan.Bases[0].ID, Segments: len(plan.Segments), Bytes: plan.Bytes,
 		Undone: plan.Undone.Commands, Unread: plan.Undone.Unread,
 	}
 	if plan.Undone.First > 0 {
-		result.Since = logTime(plan.Undone.First)
+		result.Since = logTime(h.Date(plan.From, plan.Undone.First))
 	}
 	if plan.Damage != nil {
 		result.Damage = plan.Damage.Error()
