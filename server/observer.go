@@ -34,7 +34,7 @@ func (s *Server) Status() adminapi.Status {
 		Process:     node.Process.String(),
 		Alarms:      membership.AlarmTexts(node.Alarms),
 		DiskWarning: s.node.DiskWarning(),
-		Attention:   slices.Concat(s.scim.Problems(node.Node), s.secrets.Problems(node.Node)),
+		Attention:   slices.Concat(s.scim.Problems(node.Node), s.secrets.Problems(node.Node), clockProblems(s.node.ClockReport())),
 		Protection:  s.keyManager.Protection(),
 		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),

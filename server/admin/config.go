@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/server/admin/internal/events"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 
@@ -124,6 +125,7 @@ type Node interface {
 	AwaitsRestore() error
 	CheckClock() error
 	Now() time.Time
+	Meta() fsm.Meta
 	AwaitVersion(ctx context.Context) error
 }
 

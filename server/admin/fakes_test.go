@@ -32,6 +32,7 @@ type localNode struct{ raftnode.Replica }
 func (localNode) CheckClock() error    { return nil }
 func (localNode) Now() time.Time       { return time.Now() }
 func (localNode) AwaitsRestore() error { return nil }
+func (localNode) Meta() fsm.Meta       { return fsm.Meta{} }
 
 func (n localNode) AwaitVersion(ctx context.Context) error {
 	if r, ok := n.Replica.(*solo.Replica); ok {

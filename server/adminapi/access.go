@@ -55,8 +55,8 @@ type Role struct {
 	// built-in role of that name.
 	BuiltIn bool `cbor:"10,keyasint,omitempty" json:"built_in,omitempty"`
 
-	Created  Time     `cbor:"11,keyasint,omitempty" json:"created,omitzero"`
-	Updated  Time     `cbor:"12,keyasint,omitempty" json:"updated,omitzero"`
+	Created  Time     `cbor:"11,keyasint,omitempty" json:"created,omitzero" clock:"log"`
+	Updated  Time     `cbor:"12,keyasint,omitempty" json:"updated,omitzero" clock:"log"`
 	Revision uint64   `cbor:"13,keyasint,omitempty" json:"revision,omitempty"`
 	Unknown  []string `cbor:"14,keyasint,omitempty" json:"unknown,omitempty"` // names in the role that match nothing known yet
 }
@@ -118,7 +118,7 @@ func (s *GrantSpec) Parts() []GrantSpec {
 type Grant struct {
 	GrantSpec
 	By       Principal `cbor:"20,keyasint" json:"by"`
-	At       Time      `cbor:"21,keyasint,omitempty" json:"at,omitzero"`
+	At       Time      `cbor:"21,keyasint,omitempty" json:"at,omitzero" clock:"log"`
 	Revision uint64    `cbor:"22,keyasint,omitempty" json:"revision,omitempty"`
 	Unknown  []string  `cbor:"23,keyasint,omitempty" json:"unknown,omitempty"` // names in the rule that the cluster has not seen yet
 }
@@ -138,7 +138,7 @@ type BlockSpec struct {
 type Block struct {
 	BlockSpec
 	By       Principal `cbor:"10,keyasint" json:"by"`
-	At       Time      `cbor:"11,keyasint,omitempty" json:"at,omitzero"`
+	At       Time      `cbor:"11,keyasint,omitempty" json:"at,omitzero" clock:"log"`
 	Revision uint64    `cbor:"12,keyasint,omitempty" json:"revision,omitempty"`
 	Expired  bool      `cbor:"13,keyasint,omitempty" json:"expired,omitempty"`
 }
@@ -208,10 +208,10 @@ type ChangeAccessRequest struct {
 
 // ChangedAccess is the response to [ChangeAccessRequest].
 type ChangedAccess struct {
-	Revision uint64        `cbor:"1,keyasint,omitempty" json:"revision"`         // of the whole rule set
-	Time     Time          `cbor:"2,keyasint,omitempty" json:"time,omitzero"`    // log time of the change; 0 if nothing changed
-	Changes  []ChangedRule `cbor:"10,keyasint,omitempty" json:"changes"`         // empty if the rules were already as requested
-	Notes    []string      `cbor:"11,keyasint,omitempty" json:"notes,omitempty"` // warnings about possibly unintended effects
+	Revision uint64        `cbor:"1,keyasint,omitempty" json:"revision"`                  // of the whole rule set
+	Time     Time          `cbor:"2,keyasint,omitempty" json:"time,omitzero" clock:"log"` // log time of the change; 0 if nothing changed
+	Changes  []ChangedRule `cbor:"10,keyasint,omitempty" json:"changes"`                  // empty if the rules were already as requested
+	Notes    []string      `cbor:"11,keyasint,omitempty" json:"notes,omitempty"`          // warnings about possibly unintended effects
 
 	// For a dry run, the listed tools that its grants allow at each upstream that they name, such as `3 tools`.
 	Tools map[string]string `cbor:"12,keyasint,omitempty" json:"tools,omitempty"`
@@ -348,7 +348,7 @@ type Reason struct {
 	// The user who granted the role. Absent for a role of an API token.
 	By Principal `cbor:"10,keyasint,omitzero" json:"by,omitzero"`
 
-	At      Time `cbor:"11,keyasint,omitempty" json:"at,omitzero"`
+	At      Time `cbor:"11,keyasint,omitempty" json:"at,omitzero" clock:"log"`
 	Expires Time `cbor:"12,keyasint,omitempty" json:"expires,omitzero"`
 }
 

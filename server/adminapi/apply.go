@@ -112,7 +112,7 @@ type OwnersRequest struct{ ReadOptions }
 // Owners is the response to [OwnersRequest].
 type Owners struct {
 	Objects          []OwnedObject `json:"objects"`
-	DirectoryApplied Time          `json:"directory_applied,omitzero"` // when the state directory was last applied
+	DirectoryApplied Time          `json:"directory_applied,omitzero" clock:"log"` // when the state directory was last applied
 }
 
 // An OwnedObject is an object that an owner's files declare.
@@ -123,7 +123,7 @@ type OwnedObject struct {
 	DriftBy *Principal `json:"drift_by,omitempty"` // the user who last forced a change since the object was applied
 
 	// The time of the latest forced change since the object was applied.
-	DriftAt Time `json:"drift_at,omitzero"`
+	DriftAt Time `json:"drift_at,omitzero" clock:"log"`
 }
 
 // OwnedObjectOf converts a stored ownership to its API form.

@@ -22,10 +22,10 @@ type Approval struct {
 	Self          bool       `json:"self,omitzero"`           // the requester must confirm the call
 	AwaitsConfirm bool       `json:"awaits_confirm,omitzero"` // the requester has not confirmed it yet
 	Decisions     []Decision `json:"decisions,omitempty"`
-	Created       Time       `json:"created,omitzero"`
-	Updated       Time       `json:"updated,omitzero"`
-	Expires       Time       `json:"expires,omitzero"`           // deadline for the decision, then for the call
-	IdenticalSent Time       `json:"identical_sent_at,omitzero"` // when an identical call was last sent, before this request
+	Created       Time       `json:"created,omitzero" clock:"log"`
+	Updated       Time       `json:"updated,omitzero" clock:"log"`
+	Expires       Time       `json:"expires,omitzero" clock:"log"`           // deadline for the decision, then for the call
+	IdenticalSent Time       `json:"identical_sent_at,omitzero" clock:"log"` // when an identical call was last sent, before this request
 
 	// Choices has the decisions that the caller can make now. Only the response to an ApprovalRequest has it.
 	Choices []string `json:"choices,omitempty" enum:"allow,deny"`
@@ -38,7 +38,7 @@ type Decision struct {
 	By     Principal `json:"by"`
 	Allow  bool      `json:"allow"`
 	Reason string    `json:"reason,omitempty"`
-	At     Time      `json:"at,omitzero"`
+	At     Time      `json:"at,omitzero" clock:"log"`
 }
 
 // ApprovalOf converts a record. The result has no arguments.

@@ -8,7 +8,7 @@ type AuditLoss struct {
 	First  uint64 `cbor:"2,keyasint" json:"first_block"`
 	Last   uint64 `cbor:"3,keyasint" json:"last_block"`
 	Reason string `cbor:"4,keyasint,omitempty" json:"reason,omitempty"`
-	At     Time   `cbor:"5,keyasint,omitempty" json:"acknowledged_at,omitzero"`
+	At     Time   `cbor:"5,keyasint,omitempty" json:"acknowledged_at,omitzero" clock:"log"`
 }
 
 // AuditLossOf converts a stored loss.

@@ -13,7 +13,7 @@ type AuditHead struct {
 	Floor   uint64      `cbor:"6,keyasint,omitempty" json:"floor,omitempty"` // oldest retained block; 0 and 1 both mean the first
 	Former  record.Hash `cbor:"7,keyasint,omitzero" json:"former,omitzero"`  // hash of the block before Floor
 	Copy    string      `cbor:"8,keyasint,omitempty" json:"copy,omitempty"`  // the node that held a copy
-	At      Time        `cbor:"9,keyasint,omitempty" json:"at,omitzero"`
+	At      Time        `cbor:"9,keyasint,omitempty" json:"at,omitzero" clock:"log"`
 }
 
 // AuditHeads is a line that each sink receives hourly, between events. Given heads stored outside

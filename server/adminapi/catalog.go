@@ -9,10 +9,10 @@ type Catalogue struct {
 	Prompts   uint32 `cbor:"4,keyasint,omitempty" json:"prompts"`
 	Bytes     uint64 `cbor:"5,keyasint,omitempty" json:"bytes"` // approximate size of the items as listed
 
-	Protocol string `cbor:"6,keyasint,omitempty" json:"protocol,omitempty"` // the upstream's MCP protocol version
-	Listed   Time   `cbor:"7,keyasint,omitempty" json:"listed,omitzero"`    // when the current listing was first fetched; zero if never listed
-	Error    string `cbor:"8,keyasint,omitempty" json:"error,omitempty"`    // why the latest listing failed; the previous listing stays in use
-	Failed   Time   `cbor:"9,keyasint,omitempty" json:"failed,omitzero"`    // when the listing started to fail
+	Protocol string `cbor:"6,keyasint,omitempty" json:"protocol,omitempty"`          // the upstream's MCP protocol version
+	Listed   Time   `cbor:"7,keyasint,omitempty" json:"listed,omitzero" clock:"log"` // when the current listing was first fetched; zero if never listed
+	Error    string `cbor:"8,keyasint,omitempty" json:"error,omitempty"`             // why the latest listing failed; the previous listing stays in use
+	Failed   Time   `cbor:"9,keyasint,omitempty" json:"failed,omitzero" clock:"log"` // when the listing started to fail
 
 	Hidden      uint32        `cbor:"10,keyasint,omitempty" json:"hidden"`                // number of quarantined items, which no client can see
 	Quarantined []Quarantined `cbor:"11,keyasint,omitempty" json:"quarantined,omitempty"` // the first 64 quarantined items at most; omitted in lists

@@ -100,7 +100,7 @@ type LoginSpec struct {
 	// The user whose account lists the server's tools.
 	CatalogUser *Principal `cbor:"13,keyasint,omitempty" json:"catalog_user,omitempty" title:"Catalog user" schema:"readOnly"`
 
-	ClientRejected Time `cbor:"14,keyasint,omitempty" json:"client_rejected,omitzero" title:"Client rejected since" schema:"readOnly"` // since when the provider rejects the client
+	ClientRejected Time `cbor:"14,keyasint,omitempty" json:"client_rejected,omitzero" title:"Client rejected since" schema:"readOnly" clock:"log"` // since when the provider rejects the client
 }
 
 // An UpstreamLogin describes an upstream that is called with connected accounts.
@@ -119,9 +119,9 @@ type Connection struct {
 	Reason     string     `cbor:"14,keyasint,omitempty" json:"reason,omitempty"`  // why the last refresh failed
 	Catalog    bool       `cbor:"15,keyasint,omitempty" json:"catalog,omitempty"` // whether the upstream is listed with this account
 	Scopes     []string   `cbor:"16,keyasint,omitempty" json:"scopes,omitempty"`  // the scopes that the login requested
-	Created    Time       `cbor:"17,keyasint,omitempty" json:"created,omitzero"`
-	Used       Time       `cbor:"18,keyasint,omitempty" json:"used,omitzero"`    // accurate to a day
-	Expires    Time       `cbor:"19,keyasint,omitempty" json:"expires,omitzero"` // of the access token
+	Created    Time       `cbor:"17,keyasint,omitempty" json:"created,omitzero" clock:"log"`
+	Used       Time       `cbor:"18,keyasint,omitempty" json:"used,omitzero" clock:"log"` // accurate to a day
+	Expires    Time       `cbor:"19,keyasint,omitempty" json:"expires,omitzero"`          // of the access token
 }
 
 // ConnectionOf converts a record. It leaves State and Catalog empty.

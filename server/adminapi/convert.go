@@ -91,7 +91,8 @@ func BlockOf(b *record.Block) Block {
 	}
 }
 
-// TimeAt converts a log time to a Time. The zero LogTime yields the zero Time.
+// TimeAt converts a log time to a Time. The zero LogTime yields the zero Time. A node sends the
+// date of a log time in each field that has the tag clock.
 func TimeAt(t record.LogTime) Time {
 	if t == 0 {
 		return 0

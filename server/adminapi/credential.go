@@ -73,8 +73,8 @@ type Credential struct {
 	Name string `cbor:"10,keyasint" json:"name"`
 	CredentialSpec
 	TokenExpires Time   `cbor:"20,keyasint,omitempty" json:"token_expires,omitzero"` // oauth: when the current access token stops being used
-	Created      Time   `cbor:"21,keyasint,omitempty" json:"created,omitzero" schema:"required"`
-	Updated      Time   `cbor:"22,keyasint,omitempty" json:"updated,omitzero" schema:"required"`
+	Created      Time   `cbor:"21,keyasint,omitempty" json:"created,omitzero" schema:"required" clock:"log"`
+	Updated      Time   `cbor:"22,keyasint,omitempty" json:"updated,omitzero" schema:"required" clock:"log"`
 	Revision     uint64 `cbor:"23,keyasint,omitempty" json:"revision"`
 
 	// For `certificate`, the subject, or the first alternative name if the subject is empty.

@@ -7,7 +7,7 @@ type Files struct {
 	Upstream string `cbor:"1,keyasint" json:"upstream"`
 	User     string `cbor:"2,keyasint,omitempty" json:"user,omitempty"` // empty if all users share the files
 	Node     string `cbor:"4,keyasint" json:"node"`
-	Since    Time   `cbor:"5,keyasint,omitempty" json:"since,omitzero"`
+	Since    Time   `cbor:"5,keyasint,omitempty" json:"since,omitzero" clock:"log"`
 
 	// The directory on the node. Omitted if it has no files, or the node is unavailable.
 	Home string `cbor:"6,keyasint,omitempty" json:"home,omitempty"`
@@ -41,7 +41,7 @@ type FilesOnNode struct {
 type Move struct {
 	From string `cbor:"1,keyasint" json:"from"`
 	To   string `cbor:"2,keyasint" json:"to"`
-	At   Time   `cbor:"3,keyasint" json:"at"`
+	At   Time   `cbor:"3,keyasint" json:"at" clock:"log"`
 }
 
 // ProblemUpstreamFiles is the Problem.Kind for files that cannot be served.

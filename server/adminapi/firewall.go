@@ -45,8 +45,8 @@ type FirewallSpec struct {
 // A Firewall is the firewall configuration that is in effect.
 type Firewall struct {
 	FirewallSpec
-	By *Principal `cbor:"12,keyasint,omitempty" json:"by,omitempty"` // the user who last changed it
-	At Time       `cbor:"13,keyasint,omitempty" json:"at,omitzero"`  // time of the last change
+	By *Principal `cbor:"12,keyasint,omitempty" json:"by,omitempty"`            // the user who last changed it
+	At Time       `cbor:"13,keyasint,omitempty" json:"at,omitzero" clock:"log"` // time of the last change
 
 	// 0 if no rules have been set, in which case all connections are allowed.
 	Revision uint64 `cbor:"14,keyasint,omitempty" json:"revision"`

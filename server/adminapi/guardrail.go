@@ -95,7 +95,7 @@ type TaintedCaller struct {
 // A Taint is a mark on a caller that the conditions of guardrails can read.
 type Taint struct {
 	Name    string `json:"name"`
-	Expires Time   `json:"expires"`
+	Expires Time   `json:"expires" clock:"log"`
 }
 
 // TaintedCallerOf converts a record.

@@ -16,7 +16,7 @@ type Protection struct {
 	Percent      uint32   `cbor:"4,keyasint,omitempty" json:"percent"`       // progress of converting the data to Mode and to the latest data key
 	Roots        []string `cbor:"5,keyasint,omitempty" json:"roots"`         // root keys, each as "name (kind)"
 	Kit          string   `cbor:"6,keyasint,omitempty" json:"kit,omitempty"` // ID of the recovery kit
-	KitVerified  Time     `cbor:"7,keyasint,omitempty" json:"kit_verified,omitzero"`
+	KitVerified  Time     `cbor:"7,keyasint,omitempty" json:"kit_verified,omitzero" clock:"log"`
 	FIPS         string   `cbor:"8,keyasint,omitempty" json:"fips,omitempty"`          // FIPS module and mode; empty if off
 	PlainBackups bool     `cbor:"9,keyasint,omitempty" json:"plain_backups,omitempty"` // the node takes unencrypted backups
 }

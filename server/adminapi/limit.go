@@ -56,8 +56,8 @@ type LimitSpec struct {
 type Limit struct {
 	Name      string `cbor:"10,keyasint" json:"name"`
 	LimitSpec `required:"algorithm when_unsure"`
-	Created   Time   `cbor:"20,keyasint,omitempty" json:"created,omitzero" schema:"required"`
-	Updated   Time   `cbor:"21,keyasint,omitempty" json:"updated,omitzero" schema:"required"`
+	Created   Time   `cbor:"20,keyasint,omitempty" json:"created,omitzero" schema:"required" clock:"log"`
+	Updated   Time   `cbor:"21,keyasint,omitempty" json:"updated,omitzero" schema:"required" clock:"log"`
 	Revision  uint64 `cbor:"22,keyasint,omitempty" json:"revision"`
 
 	// Warnings about likely misconfiguration, such as a limit that can never be reached. Omitted in lists.

@@ -20,7 +20,7 @@ type Member struct {
 	MCPAddr   string `cbor:"8,keyasint,omitempty" json:"mcp_addr,omitempty"`
 	Binary    string `cbor:"9,keyasint,omitempty" json:"binary,omitempty"`    // version of its binary
 	Supports  uint32 `cbor:"10,keyasint,omitempty" json:"supports,omitempty"` // highest cluster version that it supports
-	Started   Time   `cbor:"11,keyasint,omitempty" json:"started,omitzero"`
+	Started   Time   `cbor:"11,keyasint,omitempty" json:"started,omitzero" clock:"log"`
 	Replica   bool   `cbor:"12,keyasint,omitempty" json:"replica,omitempty"` // remains a non-voter until promoted manually
 
 	// Reachable reports whether the member responded to the live status query that fills in the

@@ -36,8 +36,8 @@ func objectOperations() (list []Operation) {
 type Object struct {
 	Name     string          `json:"name"`
 	Spec     json.RawMessage `json:"spec"`
-	Created  Time            `json:"created,omitzero"`
-	Updated  Time            `json:"updated,omitzero"`
+	Created  Time            `json:"created,omitzero" clock:"log"`
+	Updated  Time            `json:"updated,omitzero" clock:"log"`
 	Revision uint64          `json:"revision,omitempty"`
 	Notes    []string        `json:"notes,omitempty"` // warnings about likely errors; omitted in lists
 }

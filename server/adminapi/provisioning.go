@@ -16,8 +16,8 @@ type Provisioning struct {
 	Denied      bool          `cbor:"2,keyasint,omitempty" json:"denied,omitzero"`                             // the state denies every credential
 	Dormant     bool          `cbor:"3,keyasint,omitempty" json:"dormant,omitzero"`                            // API tokens are denied until the user authenticates again
 	UserName    string        `cbor:"4,keyasint,omitempty" json:"user_name,omitempty"`                         // in the directory
-	Modified    Time          `cbor:"5,keyasint,omitempty" json:"modified,omitzero"`                           // the last change to the record
-	Deactivated Time          `cbor:"6,keyasint,omitempty" json:"deactivated,omitzero"`                        // the last deactivation
+	Modified    Time          `cbor:"5,keyasint,omitempty" json:"modified,omitzero" clock:"log"`               // the last change to the record
+	Deactivated Time          `cbor:"6,keyasint,omitempty" json:"deactivated,omitzero" clock:"log"`            // the last deactivation
 	Groups      []GroupSource `cbor:"7,keyasint,omitempty" json:"groups,omitempty"`                            // that rules match
 }
 
@@ -29,8 +29,8 @@ type GroupSource struct {
 
 // A DirectoryStatus describes the provisioning by one issuer.
 type DirectoryStatus struct {
-	Issuer      string `cbor:"1,keyasint" json:"issuer"`                       // the configured name
-	LastSync    Time   `cbor:"2,keyasint,omitempty" json:"last_sync,omitzero"` // the last successful request, up to five minutes behind
+	Issuer      string `cbor:"1,keyasint" json:"issuer"`                                   // the configured name
+	LastSync    Time   `cbor:"2,keyasint,omitempty" json:"last_sync,omitzero" clock:"log"` // the last successful request, up to five minutes behind
 	Active      uint64 `cbor:"3,keyasint,omitempty" json:"active"`
 	Deactivated uint64 `cbor:"4,keyasint,omitempty" json:"deactivated"` // including deleted users
 	Groups      uint64 `cbor:"5,keyasint,omitempty" json:"groups"`

@@ -9,8 +9,8 @@ type Entry struct {
 	Metadata  Metadata  `cbor:"3,keyasint,omitempty" json:"metadata,omitempty"`
 	OwnerNode string    `cbor:"4,keyasint,omitempty" json:"owner_node,omitempty"`
 	Location  string    `cbor:"5,keyasint,omitempty" json:"location,omitempty"`
-	Created   Time      `cbor:"6,keyasint,omitempty" json:"created,omitzero"`
-	Updated   Time      `cbor:"7,keyasint,omitempty" json:"updated,omitzero"`
+	Created   Time      `cbor:"6,keyasint,omitempty" json:"created,omitzero" clock:"log"`
+	Updated   Time      `cbor:"7,keyasint,omitempty" json:"updated,omitzero" clock:"log"`
 	Revision  uint64    `cbor:"8,keyasint,omitempty" json:"revision"`
 	Principal Principal `cbor:"9,keyasint" json:"principal"` // the caller who registered it
 }

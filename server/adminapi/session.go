@@ -75,7 +75,7 @@ type CreateSessionRequest struct {
 type CreatedSession struct {
 	ID       string `cbor:"1,keyasint" json:"id"`
 	Revision uint64 `cbor:"2,keyasint,omitempty" json:"revision"`
-	Time     Time   `cbor:"3,keyasint,omitempty" json:"time"`
+	Time     Time   `cbor:"3,keyasint,omitempty" json:"time" clock:"log"`
 }
 
 // SessionsRequest lists the sessions that match all filters. A page can be short or empty and still

@@ -18,10 +18,10 @@ type SignIn struct {
 
 	Scopes    []string `cbor:"15,keyasint,omitempty" json:"scopes,omitempty"`
 	Admin     bool     `cbor:"16,keyasint,omitempty" json:"admin,omitempty"` // also valid for the admin API
-	Created   Time     `cbor:"17,keyasint,omitempty" json:"created,omitzero"`
-	Refreshed Time     `cbor:"18,keyasint,omitempty" json:"refreshed,omitzero"`
-	Expires   Time     `cbor:"19,keyasint,omitempty" json:"expires,omitzero"` // when the sign-in ends unless it is refreshed
-	Ended     Time     `cbor:"20,keyasint,omitempty" json:"ended,omitzero"`   // only in audit events
+	Created   Time     `cbor:"17,keyasint,omitempty" json:"created,omitzero" clock:"log"`
+	Refreshed Time     `cbor:"18,keyasint,omitempty" json:"refreshed,omitzero" clock:"log"`
+	Expires   Time     `cbor:"19,keyasint,omitempty" json:"expires,omitzero" clock:"log"` // when the sign-in ends unless it is refreshed
+	Ended     Time     `cbor:"20,keyasint,omitempty" json:"ended,omitzero" clock:"log"`   // only in audit events
 }
 
 // SignInOf converts a record.

@@ -27,9 +27,9 @@ type Task struct {
 
 	Approval string `json:"approval,omitempty"` // ID of the approval that the call needs before it is sent
 	Bytes    uint64 `json:"bytes"`              // stored size of the request and the result
-	Created  Time   `json:"created,omitzero"`
-	Updated  Time   `json:"updated,omitzero"`
-	Expires  Time   `json:"expires,omitzero"` // an active task fails at this time, and an ended task is removed
+	Created  Time   `json:"created,omitzero" clock:"log"`
+	Updated  Time   `json:"updated,omitzero" clock:"log"`
+	Expires  Time   `json:"expires,omitzero" clock:"log"` // an active task fails at this time, and an ended task is removed
 }
 
 // TaskOf converts a record.

@@ -37,7 +37,7 @@ type Token struct {
 	ClientID string    `cbor:"3,keyasint,omitempty" json:"client_id,omitempty"`
 	Admin    bool      `cbor:"4,keyasint,omitempty" json:"admin,omitempty"`
 	Scopes   []string  `cbor:"5,keyasint,omitempty" json:"scopes,omitempty"`
-	Created  Time      `cbor:"6,keyasint,omitempty" json:"created,omitzero" schema:"required"`
+	Created  Time      `cbor:"6,keyasint,omitempty" json:"created,omitzero" schema:"required" clock:"log"`
 	Expires  Time      `cbor:"7,keyasint,omitempty" json:"expires,omitzero"`
 	Revision uint64    `cbor:"8,keyasint,omitempty" json:"revision"`
 

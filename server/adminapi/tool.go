@@ -34,7 +34,7 @@ type Tool struct {
 type Hidden struct {
 	Of string    `cbor:"1,keyasint" json:"of"` // the matching pattern, such as tool/crm/delete_*
 	By Principal `cbor:"2,keyasint" json:"by"` // the user who hid the tool
-	At Time      `cbor:"3,keyasint" json:"at"`
+	At Time      `cbor:"3,keyasint" json:"at" clock:"log"`
 }
 
 // ToolsRequest lists tools, sorted by name.

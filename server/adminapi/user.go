@@ -41,10 +41,10 @@ type User struct {
 	OwnsEmail     bool      `json:"owns_email,omitzero"` // grants to the address apply to the user
 	Groups        []string  `json:"groups,omitempty"`    // the groups in the user's newest token, or in the SCIM directory
 	State         string    `json:"state" enum:"active,blocked,offboarded,rejected,unknown,deactivated,unprovisioned"`
-	FirstSeen     Time      `json:"first_seen,omitzero"`
-	LastSeen      Time      `json:"last_seen,omitzero"` // up to an hour behind
-	SignedOut     Time      `json:"signed_out,omitzero"`
-	Revoked       Time      `json:"revoked,omitzero"`
+	FirstSeen     Time      `json:"first_seen,omitzero" clock:"log"`
+	LastSeen      Time      `json:"last_seen,omitzero" clock:"log"` // up to an hour behind
+	SignedOut     Time      `json:"signed_out,omitzero" clock:"log"`
+	Revoked       Time      `json:"revoked,omitzero" clock:"log"`
 
 	// All groups whose restrictions apply to the user, if `groups` lacks any. Lists omit it.
 	RestrictingGroups []string `json:"restricting_groups,omitempty"`
@@ -54,8 +54,8 @@ type User struct {
 
 // UserCutoffs is the record in the audit event of a sign-out.
 type UserCutoffs struct {
-	SignedOut Time `json:"signed_out,omitzero"`
-	Revoked   Time `json:"revoked,omitzero"`
+	SignedOut Time `json:"signed_out,omitzero" clock:"log"`
+	Revoked   Time `json:"revoked,omitzero" clock:"log"`
 }
 
 // A UserProfile describes what a user holds. It omits what the caller is not allowed to list.

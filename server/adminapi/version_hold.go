@@ -11,7 +11,7 @@ import (
 
 // A VersionHold keeps the cluster at its version after an upgrade, so that the nodes can be downgraded.
 type VersionHold struct {
-	Since   Time     `cbor:"1,keyasint,omitempty" json:"since,omitzero"`
+	Since   Time     `cbor:"1,keyasint,omitempty" json:"since,omitzero" clock:"log"`
 	Waiting []string `cbor:"2,keyasint,omitempty" json:"waiting,omitempty"` // fixes and features that need a higher version
 }
 

@@ -57,8 +57,8 @@ type VirtualItem struct {
 type Virtual struct {
 	Name string `cbor:"10,keyasint" json:"name"`
 	VirtualSpec
-	Created  Time   `cbor:"20,keyasint,omitempty" json:"created,omitzero" schema:"required"`
-	Updated  Time   `cbor:"21,keyasint,omitempty" json:"updated,omitzero" schema:"required"`
+	Created  Time   `cbor:"20,keyasint,omitempty" json:"created,omitzero" schema:"required" clock:"log"`
+	Updated  Time   `cbor:"21,keyasint,omitempty" json:"updated,omitzero" schema:"required" clock:"log"`
 	Revision uint64 `cbor:"22,keyasint,omitempty" json:"revision"`
 
 	Tools     int `cbor:"23,keyasint,omitempty" json:"tools"`     // number that clients currently see

@@ -266,7 +266,7 @@ func (g *localStore) idleSessions(ctx context.Context, p record.Principal) (all 
 	}
 	live, err := g.liveSessions(view, p)
 	for _, r := range live {
-		since := r.LastActive.Time()
+		since := view.Date(r.LastActive).Time()
 		if seen, ok := g.activity.Seen(r.ID); ok && seen.After(since) {
 			since = seen
 		}
@@ -274,7 +274,7 @@ func (g *localStore) idleSessions(ctx context.Context, p record.Principal) (all 
 			since = time.Time{}
 		}
 		subscribed := slices.ContainsFunc(r.Attachments, func(b record.Attachment) bool { return len(b.Subscriptions) > 0 })
-		unused := time.Since(r.Created.Time()) < firstCallWithin
+		unused := time.Since(view.Date(r.Created).Time()) < firstCallWithin
 		all = append(all, idleSession{id: r.ID, since: since, shared: r.Transport == transportShared, subscribed: subscribed, unused: unused})
 	}
 	return all, settings.MaxPerPrincipal, err

@@ -158,7 +158,7 @@ func (l *Log) pendingChanges(ctx context.Context) (rows []*auditstore.Row, last 
 			return nil, 0, err
 		}
 		row := &auditstore.Row{
-			Time: change.At.Time().UnixMicro(), User: UserOf(change.Actor), Action: change.Origin.Action,
+			Time: change.Date().Time().UnixMicro(), User: UserOf(change.Actor), Action: change.Origin.Action,
 			Address: change.Origin.Address, Agent: change.Origin.Agent, Details: auditstore.Details{Outcome: "ok", Change: data},
 		}
 		row.Type, row.Resource = resourceOf(change.On)

@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/logdate"
 	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
 
@@ -19,7 +20,12 @@ const changed = "ok"
 func RowOfChange(r *record.ChangeRow) adminapi.AuditRow {
 	row := rowWithoutValues(r)
 	if before, after, err := fsm.Changed(r); err == nil { // fails if a newer release wrote the event
-		row.Details.Before, row.Details.After = apiForm(before), apiForm(after)
+		var offsets record.ClockOffsets
+		if r.Offset.From != 0 {
+			offsets = append(offsets, r.Offset)
+		}
+		row.Details.Before = apiForm(before, offsets)
+		row.Details.After = apiForm(after, offsets)
 	}
 	return row
 }
@@ -28,7 +34,7 @@ func RowOfChange(r *record.ChangeRow) adminapi.AuditRow {
 func rowWithoutValues(r *record.ChangeRow) adminapi.AuditRow {
 	row := adminapi.AuditRow{
 		ID:        auditstore.ID(auditstore.Changes, r.Number),
-		Timestamp: r.At.Time(),
+		Timestamp: r.Date().Time(),
 		User:      UserOf(r.Actor),
 		Action:    r.Origin.Action,
 		IPAddress: r.Origin.Address,
@@ -41,7 +47,7 @@ func rowWithoutValues(r *record.ChangeRow) adminapi.AuditRow {
 
 // apiForm returns a record in its admin API form, or nil if there is no record or it is not useful
 // to display.
-func apiForm(of any) json.RawMessage {
+func apiForm(of any, offsets record.ClockOffsets) json.RawMessage {
 	var v any
 	switch r := of.(type) {
 	case *record.RevokedNode:
@@ -134,7 +140,7 @@ func apiForm(of any) json.RawMessage {
 	default:
 		return nil
 	}
-	data, err := json.Marshal(v)
+	data, err := json.Marshal(logdate.Convert(offsets, v))
 	if err != nil {
 		return nil // cannot happen: strings and numbers always encode
 	}

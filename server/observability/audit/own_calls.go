@@ -67,7 +67,7 @@ func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Princi
 	if err != nil {
 		return own, err
 	}
-	since := max(record.LogTimeAt(time.Now().Add(-ownCallsAge)), heldSince)
+	since := max(record.LogTimeAt(time.Now().Add(-ownCallsAge)), view.Date(heldSince))
 	filter := Filter{Users: []string{UserOf(user)}, Since: since.Time().UnixMicro()}
 	found, err := r.Calls(ctx, view, &Query{Filter: filter, Limit: maxOwnCalls})
 	if err != nil {

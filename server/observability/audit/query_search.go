@@ -354,7 +354,12 @@ func (s *search) addChangeRange(view *fsm.View, numbers record.Range) error {
 		if err != nil {
 			return err
 		}
-		from, to := oldest.At.Time().UnixMicro(), newest.At.Time().UnixMicro()
+		from := oldest.Date().Time().UnixMicro()
+		to := newest.Date().Time().UnixMicro()
+		if oldest.Offset != newest.Offset { // the clocks were set, so the dates in between can have any order
+			from = 0
+			to = math.MaxInt64
+		}
 		if s.wanted(from, to) {
 			s.parts = append(s.parts, part{Position: s.first(from, to), open: func() ([]part, error) { return s.changes(view, first, last) }})
 		}

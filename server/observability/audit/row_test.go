@@ -24,7 +24,7 @@ func TestEveryChangedRecordIsShown(t *testing.T) {
 			continue
 		}
 		kinds++
-		if name := typeName(after); apiForm(after) == nil {
+		if name := typeName(after); apiForm(after, nil) == nil {
 			t.Errorf("a row about a %s shows nothing of it", name)
 		}
 	}

@@ -60,7 +60,7 @@ func maintenance(view *fsm.View, listings *catalog.Snapshot) (commands []*fsm.Ma
 		return nil, err
 	}
 	// Log time, because one node's wrong clock must not remove the history.
-	if first := firstRetained(&h, record.DayOf(view.Meta().LogTime.Time())); len(h.Months) > 0 && h.Months[0] < first {
+	if first := firstRetained(&h, record.DayOf(view.Date(view.Meta().LogTime).Time())); len(h.Months) > 0 && h.Months[0] < first {
 		c, err := view.ExpiredUsage(0, first)
 		return []*fsm.MaintainUsage{c}, err
 	}
@@ -71,7 +71,7 @@ func maintenance(view *fsm.View, listings *catalog.Snapshot) (commands []*fsm.Ma
 		}
 		ages := &record.ToolAges{Server: listing.Alias, Listed: make(map[uint32]record.Day)}
 		for _, tool := range listing.Items(catalog.Tool) {
-			ages.Listed[toolKey(tool)] = cmp.Or(old.Listed[toolKey(tool)], record.DayOf(listing.Listed))
+			ages.Listed[toolKey(tool)] = cmp.Or(old.Listed[toolKey(tool)], record.DayOf(view.Date(record.LogTimeAt(listing.Listed)).Time()))
 		}
 		if !maps.Equal(ages.Listed, old.Listed) {
 			commands = append(commands, &fsm.MaintainUsage{Tools: ages})

@@ -103,7 +103,7 @@ func (s *unusedSearch) checkServers() error {
 			return err
 		}
 		if s.seesServer(u.Alias) {
-			s.add(candidate{adminapi.UnusedItem{Name: u.Alias}, u.Created.Time(), s.last[record.UsageTarget{Server: u.Alias}], ""})
+			s.add(candidate{adminapi.UnusedItem{Name: u.Alias}, s.View.Date(u.Created).Time(), s.last[record.UsageTarget{Server: u.Alias}], ""})
 		}
 	}
 	for v, err := range s.View.Virtuals(0, "") {
@@ -112,7 +112,7 @@ func (s *unusedSearch) checkServers() error {
 		}
 		if s.Sees(record.PatternVirtual, v.Name) {
 			item := adminapi.UnusedItem{Name: v.Name, Note: "virtual server"}
-			s.add(candidate{item, v.Created.Time(), s.last[record.UsageTarget{Via: v.Name}], s.doubtIfUsed("", record.UsageOther)})
+			s.add(candidate{item, s.View.Date(v.Created).Time(), s.last[record.UsageTarget{Via: v.Name}], s.doubtIfUsed("", record.UsageOther)})
 		}
 	}
 	return nil
@@ -171,7 +171,7 @@ func (s *unusedSearch) checkGrants(ctx context.Context) error {
 }
 
 func (s *unusedSearch) checkGrant(policy *access.Policy, g *record.Grant, subject record.Subject) candidate {
-	c := candidate{Name: g.Role, Subject: g.Subject, created: g.At.Time()}
+	c := candidate{Name: g.Role, Subject: g.Subject, created: s.View.Date(g.At).Time()}
 	rights, mcpOnly := policy.OfGrant(g)
 	if !mcpOnly {
 		c.Status, c.Note = adminapi.UseNotEvaluated, "has admin API permissions"
@@ -222,7 +222,7 @@ func (s *unusedSearch) checkTokens() error {
 		for _, held := range record.TokenRoles(t.Roles, t.Admin) {
 			roles = append(roles, held.Role)
 		}
-		s.add(candidate{adminapi.UnusedItem{Name: t.Name, Note: "roles: " + strings.Join(roles, ", ")}, t.Created.Time(), last, ""})
+		s.add(candidate{adminapi.UnusedItem{Name: t.Name, Note: "roles: " + strings.Join(roles, ", ")}, s.View.Date(t.Created).Time(), last, ""})
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func (w *Watcher) entries(ctx context.Context) (map[string]lockEntry, error) {
 		}
 		if isLockKey(e.Key) {
 			turns[e.Key] = parseEntry(adminapi.Entry{
-				Key: e.Key, OwnerNode: e.OwnerNode, Metadata: e.Metadata, Updated: adminapi.TimeOf(e.Updated.Time()), Revision: e.Revision,
+				Key: e.Key, OwnerNode: e.OwnerNode, Metadata: e.Metadata, Updated: adminapi.TimeOf(view.Date(e.Updated).Time()), Revision: e.Revision,
 			})
 		}
 	}

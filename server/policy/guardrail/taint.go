@@ -39,7 +39,7 @@ func (g *Guardrails) readTaints(ctx context.Context, key record.TaintKey) ([]rec
 	}
 	defer view.Close()
 	stored, err := view.Taints(0, key)
-	return stored.Live(view.Meta().LogTime), view.Meta().LogTime, err
+	return stored.Live(view.Meta().LogTime), view.Now(g.replica.Now()), err
 }
 
 // callerTaints returns the names of the caller's taints. It reads them once for each message.
@@ -78,11 +78,11 @@ func (in *Inspection) taint(ctx context.Context, r *Rule, p *payload) (finding, 
 // putTaint ensures that a taint lasts for at least period. It writes 1.5 times the period, so a busy
 // caller costs at most two commits per period.
 func (g *Guardrails) putTaint(ctx context.Context, key record.TaintKey, name string, period time.Duration) error {
-	live, logTime, err := g.readTaints(ctx, key)
+	live, now, err := g.readTaints(ctx, key)
 	if err != nil {
 		return err
 	}
-	until := max(logTime, record.LogTimeAt(g.replica.Now())).Add(period) // log time stands still in an idle cluster
+	until := now.Add(period)
 	if slices.ContainsFunc(live, func(t record.Taint) bool { return t.Name == name && t.Expires >= until }) {
 		return nil
 	}
@@ -143,7 +143,7 @@ func (g *Guardrails) expiredTaints(ctx context.Context) (expired []record.TaintK
 		return nil, 0, err
 	}
 	defer view.Close()
-	now := max(view.Meta().LogTime, record.LogTimeAt(g.replica.Now()))
+	now := view.Now(g.replica.Now())
 	for caller, err := range view.TaintedCallers(0, nil, "") {
 		if err != nil {
 			return nil, 0, err
@@ -155,5 +155,5 @@ func (g *Guardrails) expiredTaints(ctx context.Context) (expired []record.TaintK
 			next = min(cmp.Or(next, t.Expires), t.Expires)
 		}
 	}
-	return expired, next, nil
+	return expired, view.Date(next), nil
 }

@@ -117,7 +117,8 @@ func (x *Index) load(view *fsm.View) (entries []*Entry, err error) {
 		if err != nil {
 			return nil, err
 		}
-		o.Updated = max(o.Updated, x.started)
+		o.Created = view.Date(o.Created)
+		o.Updated = view.Date(max(o.Updated, x.started))
 		e := known[o.Name]
 		if e == nil || e.revision != o.Revision || e.updated != o.Updated { // a restore can reuse a revision
 			if e, err = x.gateway.entryOf(&o); err != nil {

@@ -295,7 +295,7 @@ func (a *Account) Refused(value string) bool {
 func (s *snapshot) justForced() bool {
 	r := &s.rec.Refresh
 	from, _ := s.refreshWindow()
-	return r.Node == "" && r.Failures == 0 && time.Since(r.Forced.Time()) < forcedPause && (from.IsZero() || time.Now().Before(from))
+	return r.Node == "" && r.Failures == 0 && time.Since(s.offsets.Date(r.Forced).Time()) < forcedPause && (from.IsZero() || time.Now().Before(from))
 }
 
 // Unauthorized returns the error for a request that the upstream rejected with HTTP 401, if no other

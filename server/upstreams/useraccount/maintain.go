@@ -160,7 +160,7 @@ func (m *Manager) nextBatch(view *fsm.View, behind *record.ConnectionKey) (comma
 		switch {
 		case err != nil:
 			return nil, nil, err
-		case !c.ValidFor(&of) || time.Since(c.Used.Time()) > MaxIdle:
+		case !c.ValidFor(&of) || time.Since(view.Date(c.Used).Time()) > MaxIdle:
 			removed = append(removed, c)
 		case !m.keys.Current(c.Tokens.Sealed):
 			if sealed := m.reseal(&c); sealed != nil {

@@ -255,7 +255,7 @@ func (m *Manager) recordUse(ctx context.Context) {
 		s, lastUse := e.loaded.Load(), time.Unix(e.lastUse.Load(), 0)
 		switch {
 		case s == nil:
-		case lastUse.Sub(s.rec.Used.Time()) > 24*time.Hour:
+		case lastUse.Sub(s.offsets.Date(s.rec.Used).Time()) > 24*time.Hour:
 			if len(updates) < fsm.MaxConnectionBatch {
 				updates = append(updates, fsm.ConnectionUpdate{Key: e.key, Used: true})
 			}

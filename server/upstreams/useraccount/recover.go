@@ -196,7 +196,8 @@ func (m *Manager) refreshFails(ctx context.Context, c *record.Connection, found 
 	if c.Refresh.Failures > 0 && found == tokensRejected {
 		return true
 	}
-	if delay := time.Until(fsm.RefreshDue(&c.Refresh).Time()); delay > checkTimeout/2 || wait.Sleep(ctx, delay) != nil {
+	due := raftnode.ClockOffsets(ctx, m.node).Date(fsm.RefreshDue(&c.Refresh))
+	if delay := time.Until(due.Time()); delay > checkTimeout/2 || wait.Sleep(ctx, delay) != nil {
 		return false
 	}
 	e, _ := m.hold(c.Key)

@@ -98,7 +98,7 @@ func (m *Manager) refreshFrom(key record.ConnectionKey, version uint64, r *refre
 			return err
 		}
 		state := &s.rec.Refresh
-		due := !time.Now().Before(fsm.RefreshDue(state).Time())
+		due := !time.Now().Before(s.offsets.Date(fsm.RefreshDue(state)).Time())
 		if state.Node == "" && state.Failures > failuresBefore && (sent || !due) {
 			return errors.New(state.Reason)
 		}

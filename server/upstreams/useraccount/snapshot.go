@@ -20,6 +20,7 @@ type snapshot struct {
 	account    *Account          // nil if the user has to log in
 	value      string            // the header value or API key; "" if a refresh must come first
 	id         idToken
+	offsets    record.ClockOffsets // convert the log times of rec and credential
 }
 
 // snapshot returns the current state of a connection on this replica.
@@ -53,6 +54,7 @@ func (m *Manager) load(key record.ConnectionKey) (s *snapshot, err error) {
 		return nil, err
 	}
 	err = m.read(context.Background(), raftnode.Any, func(view *fsm.View) (err error) {
+		s.offsets = view.Meta().ClockOffsets
 		s.rec, err = view.Connection(0, key)
 		return err
 	})
@@ -126,7 +128,7 @@ func (s *snapshot) expired(now time.Time) bool {
 
 // mayPredateClient reports whether the tokens may belong to a dynamic client that has been replaced.
 func (s *snapshot) mayPredateClient() bool {
-	return s.credential.Login.Registration == record.RegistrationDynamic && s.rec.Tokens.Issued < s.credential.Updated
+	return s.credential.Login.Registration == record.RegistrationDynamic && s.rec.Tokens.Issued < s.offsets.Date(s.credential.Updated)
 }
 
 // secrets is the plaintext of record.Tokens.Sealed (docs/format/connections.md).

@@ -207,6 +207,9 @@ func (r *Replica) Cut(index uint64) {
 // Now returns the wall clock, with which no other node can disagree.
 func (r *Replica) Now() time.Time { return time.Now() }
 
+// Meta returns the metadata of the state.
+func (r *Replica) Meta() fsm.Meta { return r.Machine.Meta() }
+
 // RetentionTime returns the wall clock.
 func (r *Replica) RetentionTime() time.Time { return time.Now() }
 

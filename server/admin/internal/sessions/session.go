@@ -128,7 +128,7 @@ func (h *Handlers) session(ctx context.Context, c *operation.Call, r *adminapi.S
 		return adminapi.Session{}, info, hideID(err, id)
 	}
 	info.Revision = found.Revision
-	shown := []adminapi.Session{h.sessionOf(&found)}
+	shown := []adminapi.Session{h.sessionOf(ctx, c, &found)}
 	h.countStreams(ctx, shown, []string{id})
 	return shown[0], info, nil
 }
@@ -225,7 +225,8 @@ func (h *Handlers) sessionPage(ctx context.Context, c *operation.Call, sessions 
 			break
 		}
 		if keep {
-			page.Items, ids = append(page.Items, h.sessionOf(&s)), append(ids, s.ID)
+			page.Items = append(page.Items, h.sessionOf(ctx, c, &s))
+			ids = append(ids, s.ID)
 		}
 		last = s.ID
 		seen++
@@ -490,16 +491,20 @@ func sessionSize(s *record.Session) int {
 	return 512 + len(s.ClientID) + len(s.Capabilities) + len(s.ClientInfo) + 128*len(s.Attachments) + len(s.Principal.Issuer) + len(s.Principal.Subject) + operation.MetadataSize(s.Metadata)
 }
 
-func (h *Handlers) sessionOf(s *record.Session) adminapi.Session {
+func (h *Handlers) sessionOf(ctx context.Context, c *operation.Call, s *record.Session) adminapi.Session {
+	var offsets record.ClockOffsets
+	if replicated(s.ID) { // other sessions have the times of their node's clock
+		offsets = raftnode.ClockOffsets(ctx, c.Replica)
+	}
 	return adminapi.Session{
 		ID:           h.cursors.hash(s.ID),
 		User:         adminapi.Principal(s.Principal),
 		ClientID:     s.ClientID,
 		State:        s.State.String(),
-		Created:      adminapi.TimeOf(s.Created.Time()),
-		LastActive:   adminapi.TimeOf(s.LastActive.Time()),
+		Created:      adminapi.TimeOf(offsets.Date(s.Created).Time()),
+		LastActive:   adminapi.TimeOf(offsets.Date(s.LastActive).Time()),
 		TTL:          adminapi.DurationOf(time.Duration(s.TTL) * time.Millisecond),
-		Expires:      adminapi.TimeOf(s.Expires().Time()),
+		Expires:      adminapi.TimeOf(offsets.Date(s.Expires()).Time()),
 		Protocol:     s.Protocol,
 		Capabilities: s.Capabilities,
 		Metadata:     s.Metadata,
@@ -508,7 +513,7 @@ func (h *Handlers) sessionOf(s *record.Session) adminapi.Session {
 		AuthMethod:   s.AuthMethod,
 		ByAdmin:      s.ByAdmin,
 		Reason:       s.Reason,
-		Ended:        endedOf(s),
+		Ended:        adminapi.TimeAt(offsets.Date(s.Ended)),
 		Revision:     s.Revision,
 		Endpoint:     s.Endpoint,
 		ClientInfo:   s.ClientInfo,
@@ -528,13 +533,6 @@ func bindingsOf(s *record.Session) []adminapi.Binding {
 		})
 	}
 	return list
-}
-
-func endedOf(s *record.Session) adminapi.Time {
-	if s.Ended == 0 {
-		return 0
-	}
-	return adminapi.TimeOf(s.Ended.Time())
 }
 
 // guardCreateSession requires a permission on the user if the session is for another user, because the
