@@ -141,25 +141,47 @@ func (c *Condition) For(caller *exchange.Caller, taints ...string) *ForCaller {
 	return h
 }
 
-// ForGrant is like For, for a condition that allows something. That condition must also be true with the
-// parents of the caller's groups, so that a subgroup escapes no exception.
+// ForGrant is like For, for a condition that allows something. That condition must also be true with all
+// groups that restrict the caller's user. A subgroup, an absent claim or an API token then escapes no exception.
 func (c *Condition) ForGrant(caller *exchange.Caller) *ForCaller {
 	h := c.For(caller)
 	if h.AlwaysFalse() || !c.Reads("caller.groups") {
 		return h
 	}
-	parents := slices.DeleteFunc(exchange.PathsOf(caller.Groups), func(path string) bool { return slices.Contains(caller.Groups, path) })
-	if len(parents) == 0 {
-		return h
+	for _, member := range memberships(caller, caller) {
+		next := c.For(&member)
+		if next == nil {
+			continue
+		}
+		if next.AlwaysFalse() {
+			return next
+		}
+		next.also = h
+		h = next
 	}
+	return h
+}
+
+// memberships returns copies of caller that have the other sets of groups of its user. from is caller, or an
+// entry of that user in Caller.Inherited.
+func memberships(caller, from *exchange.Caller) (members []exchange.Caller) {
 	member := *caller
-	member.Groups = slices.Concat(caller.Groups, parents)
-	withParents := c.For(&member)
-	if withParents == nil {
-		return h
+	member.Groups = from.Groups
+	member.GroupsUnknown = from.GroupsUnknown
+	if from != caller {
+		members = append(members, member)
 	}
-	withParents.also = h
-	return withParents
+	parents := slices.DeleteFunc(exchange.PathsOf(from.Groups), func(path string) bool { return slices.Contains(from.Groups, path) })
+	if len(parents) > 0 {
+		member.Groups = slices.Concat(from.Groups, parents)
+		members = append(members, member)
+	}
+	for i := range from.Inherited {
+		if user := &from.Inherited[i]; user.Principal == caller.Principal {
+			members = append(members, memberships(caller, user)...)
+		}
+	}
+	return members
 }
 
 // AlwaysFalse reports whether the condition is false for every request of the caller.
