@@ -23,11 +23,11 @@ type LaterState struct {
 // LaterState copies the records that a Merge needs into memory.
 func (v *View) LaterState() (*LaterState, error) { return v.LaterStateBeyond(nil, nil) }
 
-// LaterStateBeyond is like LaterState, but omits the directory users and groups that are the same in restored,
-// which can be nil, or in one of the other states. The Merge must include those states.
+// LaterStateBeyond is like LaterState, but omits the directory users, directory groups and presences that are
+// the same in restored, which can be nil, or in one of the other states. The Merge must include those states.
 func (v *View) LaterStateBeyond(restored *View, others []*LaterState) (*LaterState, error) {
 	known := func(kv pair) bool {
-		if id := tableID(kv.key[0]); id != tableDirectoryUser && id != tableDirectoryGroup {
+		if id := tableID(kv.key[0]); id != tableDirectoryUser && id != tableDirectoryGroup && id != tablePresence {
 			return false
 		}
 		return slices.ContainsFunc(others, func(s *LaterState) bool { return bytes.Equal(s.get(kv.key), kv.value) }) || restored != nil && restored.stores(kv)
@@ -37,7 +37,7 @@ func (v *View) LaterStateBeyond(restored *View, others []*LaterState) (*LaterSta
 		return nil, err
 	}
 	s := &LaterState{v.meta.ClusterVersion, hold != nil, make(map[tableID]map[string][]byte), make(map[record.LogTime][]string), make(map[record.ObjectID]uint64)}
-	filters := map[tableID]merger{tableApprovalArguments: nil, tableOwnership: nil, tableOperationPage: nil}
+	filters := map[tableID]merger{tableApprovalArguments: nil, tableOwnership: nil, tableOperationPage: nil, tablePresence: nil}
 	kinds := make(map[tableID][]recordKind)
 	for _, k := range recordKinds() {
 		if k.records != nil {
@@ -74,7 +74,7 @@ func (v *View) LaterStateBeyond(restored *View, others []*LaterState) (*LaterSta
 // A timeline that began before the restored point lacks the changes up to that point, but has not undone them.
 // touched reports whether a record has a change event after fork, even if the change was reverted.
 func (s *LaterState) Rebase(fork, restored *View) (touched func(kind, name string) bool, err error) {
-	base, err := fork.LaterStateBeyond(fork, nil) // without directories, which no restore rewinds
+	base, err := fork.LaterStateBeyond(fork, nil) // without directories and presences, which no restore rewinds
 	if err != nil {
 		return nil, err
 	}
@@ -171,6 +171,7 @@ func (c Merge) run(t *tx, restored *View) ([]Difference, error) {
 		}
 		m.settleGroupNames()
 	}
+	m.mergePresences()
 	m.listOpenApprovals(restored)
 	m.mergeVersionHold(version)
 	return m.found, t.err

@@ -33,7 +33,7 @@ func mergeConnection(m *merging, own, later *record.Connection) {
 		case later.Login != own.Login:
 			change = "has a newer login"
 		}
-		later.Checked = own.Checked // the user's groups were rewound
+		later.Checked = own.Checked // the groups of the user's sign-ins were rewound
 		m.preserve(Carried, change, func() error {
 			err := m.reseal(record.PurposeConnection, later.Key.Encode(), &later.Tokens.Sealed)
 			if err == nil {

@@ -152,6 +152,10 @@ func (t *tx) observe(o *Observation) {
 		}
 		seen.Groups, seen.Issued = o.Groups, o.Identity.Issued
 	}
+	if t.meta.ClusterVersion >= ConfirmationsSince && slices.Equal(seen.Groups, o.Groups) {
+		seen.Confirmed = t.now
+		seen.Awaited = 0
+	}
 	if t.now.Sub(seen.LastSeen) >= PresenceInterval/2 { // tolerates the clock of the node that observed it
 		seen.LastSeen = t.now
 	}
@@ -234,7 +238,9 @@ func (t *tx) eraseUser(p record.Principal, at record.LogTime) {
 		}
 		u.Identity, u.Erased = record.Identity{}, at
 		t.saveUser(u)
-		t.put(presenceKey(t.scope, p), t.encode(&record.Presence{LastSeen: t.presence(p).LastSeen}))
+		seen := t.presence(p)
+		times := record.Presence{LastSeen: seen.LastSeen, Confirmed: seen.Confirmed, Awaited: seen.Awaited}
+		t.put(presenceKey(t.scope, p), t.encode(&times))
 	}
 }
 

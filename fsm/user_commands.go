@@ -32,6 +32,8 @@ func (o *Observation) Validate() error {
 // ObserveUsers records observations. It skips new users beyond MaxUsers.
 type ObserveUsers struct {
 	Observations []Observation `cbor:"1,keyasint"`
+
+	Awaited []record.Principal `cbor:"2,keyasint,omitempty"` // see record.Presence.Awaited
 }
 
 func (*ObserveUsers) kind() kind { return kindObserveUsers }
@@ -42,7 +44,12 @@ func (c *ObserveUsers) validate() error {
 			return err
 		}
 	}
-	return checkUserBatch(len(c.Observations))
+	for _, p := range c.Awaited {
+		if err := p.Validate(); err != nil {
+			return err
+		}
+	}
+	return checkUserBatch(len(c.Observations) + len(c.Awaited))
 }
 
 func checkUserBatch(n int) error {
@@ -67,6 +74,9 @@ func (c *ObserveUsers) apply(t *tx) Outcome {
 			t.addOtherSubjects(record.Principal{Issuer: o.User.Issuer, Subject: id}, o.User.Subject)
 		}
 		n.Changed++
+	}
+	for _, p := range c.Awaited {
+		t.awaitConfirmation(p)
 	}
 	return acceptCounts(t, n)
 }

@@ -194,14 +194,19 @@ func (u *User) Validate() error {
 	return errors.Join(p.err(), u.Profile.Validate(), u.Identity.Validate())
 }
 
-// A Presence holds the facts about a user that change often and authorize nothing. Nodes do not
-// watch it.
+// A Presence holds the facts about a user that change often. Nodes do not watch it, so they read it again
+// every few seconds for the user's API tokens.
 type Presence struct {
 	LastSeen LogTime      `cbor:"1,keyasint,omitempty"` // up to an hour behind
 	Groups   []string     `cbor:"2,keyasint,omitempty"` // of the newest token, sorted
 	Issued   LogTime      `cbor:"3,keyasint,omitempty"` // of the token that Groups came from
 	Clients  []ClientName `cbor:"4,keyasint,omitempty"` // that the user has signed in, oldest first
 	Left     []string     `cbor:"5,keyasint,omitempty"` // former Groups, latest first, up to MaxLeftBytes
+
+	// Confirmed is when the identity provider, or a valid token from it, last reported Groups. It is up to an
+	// hour behind. Until the first confirmation, Awaited is when the cluster began to wait for it.
+	Confirmed LogTime `cbor:"6,keyasint,omitempty"`
+	Awaited   LogTime `cbor:"7,keyasint,omitempty"`
 }
 
 // SetLeft updates p.Left for a token with the given groups, before they replace p.Groups.
