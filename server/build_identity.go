@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"time"
 
@@ -29,6 +30,7 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 	if err != nil {
 		return err
 	}
+	s.node.LeaderTask("confirmations", s.auth.Confirm)
 	s.challenges = challenges.New(s.node, s.auth.NoteChallenge, s.log)
 	s.provisioning = provisioning.New(s.node, s.node, s.binder(), s.access)
 	s.node.Watch(s.provisioning.Changed)
@@ -135,6 +137,10 @@ type authUsers struct {
 
 func (u authUsers) StartCheck(user record.Principal, maxAge time.Duration) {
 	u.plane.accounts.StartCheck(user, maxAge)
+}
+
+func (u authUsers) SaveIdentity(ctx context.Context, id *auth.Identity, propose func(context.Context, fsm.Command) error) error {
+	return u.plane.accounts.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, propose)
 }
 
 func (u authUsers) Challenged(who auth.Challenged) { u.plane.challenges.Share(who) }

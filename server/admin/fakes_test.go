@@ -54,8 +54,12 @@ func (noBrowsers) BeginLogin(context.Context, string, string) (string, auth.Begu
 
 func (noBrowsers) CodeOf(url.Values, auth.Begun) (string, error) { return "", nil }
 
-func (noBrowsers) FinishLogin(context.Context, auth.Begun, string) (string, error) {
+func (noBrowsers) FinishLogin(context.Context, auth.Begun, string, *exchange.Request) (string, error) {
 	return "", errNotFaked
+}
+
+func (noBrowsers) RetrySignIn(_ context.Context, b auth.Begun, failure error) (string, auth.Begun, error) {
+	return "", b, failure
 }
 
 type noKeyManager struct{}

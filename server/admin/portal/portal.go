@@ -38,10 +38,12 @@ const (
 // portalPath matches the pages of the portal, relative to root. A sign-in can return to them.
 var portalPath = regexp.MustCompile(`^-/(servers|activity|connect(/(server|listing)/[\w-]{1,63})?|approvals(/a-\d{1,20})?)$`)
 
-// A portal is the data of portal.html. Exactly one of its pointers is set.
+// A portal is the data of portal.html. Exactly one of its last four fields is set.
 type portal struct {
 	Tab     string
 	Awaited []string // IDs of the approvals that wait for the user
+
+	Unconfirmed *unconfirmed // nil unless the user must sign in at the identity provider
 
 	Directory *directory
 	Install   *installation
@@ -72,6 +74,7 @@ func (v *visit) servePortal(path string) error {
 func (v *visit) showTab(tab, item string) error {
 	p := page{Portal: &portal{Tab: tab}}
 	err := v.read(func(view *fsm.View) (err error) {
+		p.Portal.Unconfirmed = v.unconfirmed(view)
 		p.Portal.Awaited, err = v.approver().Awaited(v.r.Context(), view)
 		return err
 	})

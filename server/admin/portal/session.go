@@ -95,11 +95,14 @@ func (v *visit) routeSignIn(action string) error {
 		if v.c.SignIns != nil && v.cookies.TakeAttempt(v.w, v.r, identityPurpose, &a) == nil {
 			return v.finishIdentity(a)
 		}
-		credentials, next, err := v.flow().Finish(v.w, v.r)
+		result, err := v.flow().Finish(v.w, v.r, v.request)
 		if err != nil {
-			return v.showSignIn(next, err)
+			return v.showSignIn(result.Next, err)
 		}
-		return v.startSession(credentials, next)
+		if result.Retry != "" {
+			return v.redirect(result.Retry)
+		}
+		return v.startSession(result.Credentials, result.Next)
 	case "POST signout":
 		return v.signOut()
 	}

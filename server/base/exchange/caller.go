@@ -59,11 +59,16 @@ type Caller struct {
 	FormerIDs  []string      // the user's subjects under earlier values of claims.subject; only blocks match them
 	OpenIssuer bool          // everyone in the world can get such credentials
 
-	// These fields come from the SCIM directory, except for the standing Rejected.
+	// These fields come from the SCIM directory, except for the standings Unconfirmed and Rejected.
 	Standing        Standing       `json:"-" cbor:"-"`
 	Provisioned     record.LogTime `json:"-" cbor:"-"` // the last change to the user's record; 0 if there is none
 	Deactivated     record.LogTime `json:"-" cbor:"-"` // the last deactivation
 	DirectoryGroups bool           `json:"-" cbor:"-"` // the directory has replaced the groups claim
+
+	// These fields describe the user of an API token, and any other user whose credentials are not at hand.
+	Confirmed         time.Time `json:"-" cbor:"-"` // when the identity provider last confirmed the user; zero if it never has
+	ConfirmedUntil    time.Time `json:"-" cbor:"-"` // when access that needs a confirmation ends; zero if there is no such access
+	UnconfirmedGroups []string  `json:"-" cbor:"-"` // the stored groups that have stopped granting at that time
 
 	// Inherited holds callers whose restrictions also apply, and who grant nothing: the Creators and then the user
 	// of an API token, as they were last seen. A person has a further entry if more groups restrict the person

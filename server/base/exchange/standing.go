@@ -13,6 +13,7 @@ type Standing uint8
 // The standings, from the mildest to the strictest.
 const (
 	InGoodStanding Standing = iota
+	Unconfirmed             // not confirmed in time; only the API tokens that act as the user have this standing
 	Dormant                 // reactivated; API tokens are denied until the user authenticates again
 	Rejected                // no longer admitted; only the API tokens that act as the user have this standing
 	Unprovisioned           // the issuer requires a record, and the user has none
@@ -63,9 +64,16 @@ const methodToken = "token"
 // Denies reports whether l is a reason.
 func (l Lockout) Denies() bool { return l.Standing != InGoodStanding }
 
+const confirmationStep = "the user signs in (in the portal, or with mcpraft login), or presents a new token from the identity provider"
+
+// UnconfirmedGroupsDoubt explains Caller.UnconfirmedGroups in denials.
+const UnconfirmedGroupsDoubt = "the identity provider has not confirmed the user's groups for seven days, so they grant nothing until " + confirmationStep
+
 // Explain returns the reason and the next step of a denial. who is the name of l.User.
 func (l Lockout) Explain(who string) (reason, next string) {
 	switch l.Standing {
+	case Unconfirmed:
+		return "the identity provider has not confirmed " + who + " for seven days", "the user's API tokens work again after " + confirmationStep
 	case Dormant:
 		return "the identity provider deactivated " + who + ", who has not signed in since the reactivation",
 			"the user's API tokens work again after the user signs in, or presents a new token from the identity provider"

@@ -158,6 +158,8 @@ func (d *Dispatcher) authorize(q *exchange.Request, act *access.Act, absent func
 		return nil
 	case len(v.Scopes) > 0:
 		return exchange.Deny(exchange.DeniedScope, d.stepUp(c, v.Scopes))
+	case rules.NeedsConfirmation(c, act): // the user's last known groups allow the item, so its existence is no secret
+		err = fault.New(fault.Forbidden, "permission denied: %s", exchange.UnconfirmedGroupsDoubt)
 	case v.Reason() != "" && rules.Of(c).Sees(act):
 		err = restricted("a rule could not check this request (" + v.Reason() + "); correct the arguments, or ask an administrator of this gateway what is allowed")
 	case rules.Settings.Disclose:

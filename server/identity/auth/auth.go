@@ -21,6 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
@@ -131,7 +132,7 @@ type Rules interface {
 	Scopes() []string
 }
 
-// Users receives what authentication learns about users. Only Flush can block.
+// Users receives what authentication learns about users. Only Flush and SaveIdentity can block.
 type Users interface {
 	// Observe is called for a user whose record is missing or out of date.
 	Observe(fsm.Observation)
@@ -143,6 +144,8 @@ type Users interface {
 	NamesAddress(ctx context.Context, issuer string) bool
 	// StartCheck starts a check of a user at the identity provider.
 	StartCheck(user record.Principal, maxAge time.Duration)
+	// SaveIdentity stores the tokens with which StartCheck can ask about a user who has just signed in.
+	SaveIdentity(ctx context.Context, id *Identity, propose func(context.Context, fsm.Command) error) error
 	// Challenged is called for each caller that receives a step-up challenge, so that the other nodes can
 	// be notified (see NoteChallenge).
 	Challenged(Challenged)
@@ -184,6 +187,8 @@ type Auth struct {
 	stepUps  stepUps
 	checks   recentChecks
 
+	reviewDue chan struct{} // capacity 1; wakes Confirm
+
 	rejections rejectionLimiter
 }
 
@@ -210,6 +215,8 @@ func New(node Node, rules Rules, users Users, members keyring.Members, trial key
 		binder:  c.Issuers,
 		newest:  raftnode.NewPacedReader(node),
 		metrics: newMetrics(c.Registerer),
+
+		reviewDue: make(chan struct{}, 1),
 	}
 	a.stepUps.last.Limit = maxStepUpBytes
 	a.keys = keyring.New(c.Root, node, keyring.Options{Reread: c.Reread, AwaitsRestore: node.AwaitsRestore, OnLoad: a.invalidateCache, Logger: c.Logger})
@@ -306,6 +313,7 @@ func (a *Auth) Changed(changes []fsm.Change) {
 				a.invalidateCache()
 			}
 		case fsm.ChangedToken:
+			wait.Wake(a.reviewDue)
 			a.cache.evictToken(c.Key)
 			a.Recheck()
 		case fsm.ChangedKeyRing, fsm.ChangedAll:
@@ -315,6 +323,7 @@ func (a *Auth) Changed(changes []fsm.Change) {
 		}
 	}
 	if users != nil || subjects != nil {
+		wait.Wake(a.reviewDue)
 		a.cache.evictUsers(users, subjects...)
 		a.Recheck()
 	}

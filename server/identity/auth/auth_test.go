@@ -94,6 +94,10 @@ func (*fakes) Admitted(*exchange.Caller)                   {}
 func (*fakes) StartCheck(record.Principal, time.Duration)  {}
 func (f *fakes) Challenged(c Challenged)                   { f.challenged(c) }
 
+func (*fakes) SaveIdentity(context.Context, *Identity, func(context.Context, fsm.Command) error) error {
+	return nil
+}
+
 // newAuth returns an Auth whose rules have no blocks. Tests can change them through fixture.fakes.
 func newAuth(replica raftnode.Replica, c Config) (*Auth, error) {
 	f := &fakes{

@@ -35,6 +35,9 @@ func (b Binder) bind(view *fsm.View, u *record.User, c *exchange.Caller, stored 
 	if err := cmp.Or(err, b.bindInherited(view, u, c)); err != nil {
 		return err
 	}
+	if c.IsToken() {
+		b.bindConfirmation(c)
+	}
 	if c.IsToken() && u.Rejected != 0 || c.Limited && b.Excludes(c.TokenUser()) {
 		c.Standing = max(c.Standing, exchange.Rejected)
 	}
@@ -43,17 +46,36 @@ func (b Binder) bind(view *fsm.View, u *record.User, c *exchange.Caller, stored 
 }
 
 // BindStored is like BindUser, for a caller whose credentials are not at hand. A user has the groups of the
-// newest token. They are unknown if none is recorded.
+// newest token, while they are confirmed. They are unknown if none is recorded.
 func (b Binder) BindStored(view *fsm.View, c *exchange.Caller) error {
+	seen, err := b.bindLastSeen(view, c)
+	if err != nil {
+		return err
+	}
+	if c.Method == MethodJWT {
+		b.ExpireGroups(c, &seen)
+	}
+	return nil
+}
+
+// bindLastSeen is like BindStored, but ignores the age of the groups. It returns the presence of a user.
+func (b Binder) bindLastSeen(view *fsm.View, c *exchange.Caller) (seen record.Presence, err error) {
 	u, err := view.UserOrNew(0, c.Principal)
-	if err == nil && c.Method == MethodJWT {
-		var seen record.Presence
-		if seen, err = view.Presence(0, c.Principal); u.FirstSeen == 0 { // a release before 0.4 wrote the record
+	if err != nil {
+		return seen, err
+	}
+	if c.Method == MethodJWT {
+		seen, err = view.Presence(0, c.Principal)
+		if err != nil {
+			return seen, err
+		}
+		if u.FirstSeen == 0 { // a release before 0.4 wrote the record
 			seen.Groups = u.Profile.Groups
 		}
-		c.ClaimedGroups, c.Groups = record.JoinGroups(seen.Groups, !hasStoredGroups(&u, &seen)), nil
+		c.ClaimedGroups = record.JoinGroups(seen.Groups, !hasStoredGroups(&u, &seen))
+		c.Groups = nil
 	}
-	return cmp.Or(err, b.BindUser(view, &u, c))
+	return seen, b.BindUser(view, &u, c)
 }
 
 // hasStoredGroups reports whether seen has the groups of u, which can be none.
@@ -156,8 +178,12 @@ func (b Binder) bindInherited(view *fsm.View, u *record.User, c *exchange.Caller
 				return err
 			}
 		}
-		if err := b.BindStored(view, &creator); err != nil {
+		seen, err := b.bindLastSeen(view, &creator)
+		if err != nil {
 			return err
+		}
+		if p == c.Principal { // the groups of other creators grant nothing, and a service must survive their vacations
+			b.ExpireGroups(&creator, &seen)
 		}
 		c.Inherited = append(append(c.Inherited, creator), creator.Inherited...)
 	}
@@ -170,22 +196,34 @@ const rebindInterval = 5 * time.Second
 // followUsers starts the due provider checks of the people behind an API token, and limits how long its
 // grant is cached.
 func (a *Auth) followUsers(view *fsm.View, g *grant) {
-	c, interval := &g.caller, cmp.Or(a.c.SignIn.CheckInterval, DefaultCheckInterval)
+	c := &g.caller
 	if len(c.Inherited) == 0 && !a.SignsIn(c.Principal.Issuer) {
 		return
 	}
+	interval := a.checkInterval()
 	g.refresh = time.Now().Add(min(rebindInterval, interval))
-	if c.Rebind = g.refresh; c.Lockout(nil).Denies() { // a rejection would delete the user's connection
-		return
+	c.Rebind = g.refresh
+	a.startChecks(view, c, interval)
+}
+
+func (a *Auth) checkInterval() time.Duration {
+	return cmp.Or(a.c.SignIn.CheckInterval, DefaultCheckInterval)
+}
+
+// startChecks asks the identity provider about each person behind an API token whose last check is older than
+// maxAge. It returns the number of checks that it has started.
+func (a *Auth) startChecks(view *fsm.View, c *exchange.Caller, maxAge time.Duration) (started int) {
+	if c.Lockout(nil).Standing > exchange.Unconfirmed { // a rejection would delete the user's connection
+		return 0
 	}
 	for _, user := range append(slices.Clip(c.Creators), c.Principal) {
-		if Reserved(user.Issuer) || !a.SignsIn(user.Issuer) {
-			continue
-		}
-		if at, err := view.Connection(0, record.IssuerKey(user)); err == nil && time.Since(at.Checked.Time()) > interval && a.checks.begin(user, interval) {
-			a.users.StartCheck(user, interval)
+		checked, ok := a.binder.lastCheck(view, user)
+		if ok && time.Since(checked) > maxAge && a.checks.begin(user, a.checkInterval()) {
+			a.users.StartCheck(user, maxAge)
+			started++
 		}
 	}
+	return started
 }
 
 // recentChecks holds the start of each user's latest check, so that a failing provider gets no more requests.

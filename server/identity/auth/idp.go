@@ -271,6 +271,15 @@ func (a *Auth) signInIssuer(issuer string) (*verifier, error) {
 	return nil, fault.New(fault.Unauthenticated, "users of %s cannot sign in to this gateway", issuer)
 }
 
+// loginIssuer returns the verifier of an issuer at which the gateway is a client. Its users can sign in to the
+// portal and the console, and perhaps not from an MCP client.
+func (a *Auth) loginIssuer(issuer string) (*verifier, error) {
+	if v, ok := a.issuerNamed(issuer); ok && v.c.hasLogin() {
+		return v, nil
+	}
+	return nil, fault.New(fault.Unauthenticated, "users of %s cannot sign in to this gateway", issuer)
+}
+
 // SignsIn reports whether the users of the issuer with the given URL can sign in to the gateway.
 func (a *Auth) SignsIn(issuer string) bool {
 	_, err := a.signInIssuer(issuer)
@@ -283,7 +292,7 @@ func (a *Auth) SignsIn(issuer string) bool {
 //
 // oauth.GrantRejected recognizes the error for a user who has to sign in again.
 func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.Token) (oauth.Token, *record.Profile, error) {
-	v, err := a.signInIssuer(user.Issuer)
+	v, err := a.loginIssuer(user.Issuer)
 	if err != nil {
 		return oauth.Token{}, nil, err
 	}
@@ -299,6 +308,9 @@ func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.T
 	var profile record.Profile
 	if err == nil {
 		profile, _, err = a.admitLogin(ctx, &caller)
+	}
+	if err == nil {
+		err = a.retainGroups(ctx, &caller, &profile)
 	}
 	if err == nil && a.rules.IsBlocked(&caller) { // a sign-in stores no former IDs, so it must end for their blocks to apply
 		if caller.FormerIDs = nil; !a.rules.IsBlocked(&caller) {
@@ -341,7 +353,7 @@ func (a *Auth) Exchange(ctx context.Context, user record.Principal, token string
 // RevokeAtIssuer asks a user's identity provider to revoke a token. It returns errors.ErrUnsupported
 // if the provider has no revocation endpoint.
 func (a *Auth) RevokeAtIssuer(ctx context.Context, user record.Principal, token, hint string) error {
-	v, err := a.signInIssuer(user.Issuer)
+	v, err := a.loginIssuer(user.Issuer)
 	if err != nil {
 		return errors.ErrUnsupported
 	}

@@ -100,7 +100,7 @@ func (l *Login) setting() string {
 // SignInClient returns the ID of the gateway's client at the issuer with the given URL, or "" if its
 // users cannot sign in.
 func (a *Auth) SignInClient(issuer string) string {
-	v, err := a.signInIssuer(issuer)
+	v, err := a.loginIssuer(issuer)
 	if err != nil {
 		return ""
 	}

@@ -48,6 +48,7 @@ type Begun struct {
 	IssuerURL   string // the expected iss parameter of the response (RFC 9207)
 	NamesIssuer bool   // the issuer always sends that parameter
 	Offline     bool   `json:",omitempty"` // the request has the scope offline_access
+	Unprompted  bool   `json:",omitempty"` // the request omits prompt=consent, without which some issuers send no refresh token
 }
 
 // Logins returns the names of the issuers at which a browser can sign in.
@@ -60,33 +61,47 @@ func (a *Auth) Logins() (names []string) {
 	return names
 }
 
-// BeginLogin starts a login at the named issuer and returns the URL to send the user to. The issuer
-// sends the user back to redirect, which must be registered with the issuer.
+// A loginMode selects how a login requests the tokens with which the gateway can check the user later.
+type loginMode uint8
+
+const (
+	offlineWithPrompt loginMode = iota
+	offlineWithoutPrompt
+	online // the issuer has withheld offline access
+)
+
+const consentPrompt = "prompt=consent"
+
+// BeginLogin starts the login of a browser at the named issuer and returns the URL to send the user to. The
+// issuer sends the user back to redirect, which must be registered with the issuer. A browser session lasts only
+// an hour, so the login does not force the issuer's consent page.
 func (a *Auth) BeginLogin(ctx context.Context, issuer, redirect string) (address string, b Begun, err error) {
-	return a.begin(ctx, issuer, redirect, false)
+	return a.begin(ctx, issuer, redirect, offlineWithoutPrompt)
 }
 
-// BeginSignIn is like BeginLogin, but also requests tokens with which the gateway can check the user
-// later. The issuer must be one of SignIn.Issuers.
+// BeginSignIn is like BeginLogin, for the sign-in of a client. The issuer must be one of SignIn.Issuers.
 func (a *Auth) BeginSignIn(ctx context.Context, issuer, redirect string) (address string, b Begun, err error) {
 	if !slices.Contains(a.c.SignIn.Issuers, issuer) {
 		return "", b, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", issuer).
 			WithStep(fault.StepConfigure).
 			WithHint("add the issuer to auth.sign_in.issuers")
 	}
-	return a.begin(ctx, issuer, redirect, true)
+	return a.begin(ctx, issuer, redirect, offlineWithPrompt)
 }
 
-// RetrySignIn begins b again without the scope offline_access, if the issuer may have withheld that scope.
-// Otherwise it returns failure, the error of b.
+// RetrySignIn begins b again if another request can avoid failure, the error of b. Otherwise it returns failure.
+// A login has at most three attempts, one in each mode.
 func (a *Auth) RetrySignIn(ctx context.Context, b Begun, failure error) (address string, _ Begun, err error) {
-	if !b.Offline || !oauth.WithholdsOfflineAccess(failure) {
-		return "", b, failure
+	switch {
+	case errors.Is(failure, errNeedsPrompt):
+		return a.begin(ctx, b.Issuer, b.Redirect, offlineWithPrompt)
+	case b.Offline && oauth.WithholdsOfflineAccess(failure):
+		return a.begin(ctx, b.Issuer, b.Redirect, online)
 	}
-	return a.begin(ctx, b.Issuer, b.Redirect, false)
+	return "", b, failure
 }
 
-func (a *Auth) begin(ctx context.Context, issuer, redirect string, offline bool) (address string, b Begun, err error) {
+func (a *Auth) begin(ctx context.Context, issuer, redirect string, mode loginMode) (address string, b Begun, err error) {
 	v, err := a.loginAt(issuer)
 	if err != nil {
 		return "", b, err
@@ -101,18 +116,18 @@ func (a *Auth) begin(ctx context.Context, issuer, redirect string, offline bool)
 		Issuer: v.c.Name, State: oauth2.GenerateVerifier(), Nonce: oauth2.GenerateVerifier(), Verifier: oauth2.GenerateVerifier(), Redirect: redirect,
 		IssuerURL: server.Issuer, NamesIssuer: server.NamesIssuer,
 	}
-	p := &oauth.Provider{Scopes: append([]string{"openid", "profile"}, v.c.LoginScopes...)}
+	p := oauth.SignInProvider(server, v.c.LoginScopes)
 	switch {
 	case v.c.IsGitHub():
-		p.Scopes = append([]string{"read:org"}, v.c.LoginScopes...)
-	case offline:
-		p = oauth.SignInProvider(server, v.c.LoginScopes)
-		b.Offline = slices.Contains(p.Scopes, oauth.OfflineAccess)
-	case v.signIn || len(v.c.Require) > 0: // the user must get the same claims as at a sign-in
-		p.Scopes = slices.DeleteFunc(oauth.SignInProvider(server, v.c.LoginScopes).Scopes, func(scope string) bool { return scope == "offline_access" })
-	case slices.Contains(server.Scopes, "email") && !slices.Contains(p.Scopes, "email"):
-		p.Scopes = append(p.Scopes, "email")
+		p = &oauth.Provider{Scopes: append([]string{"read:org"}, v.c.LoginScopes...)}
+	case mode == online:
+		p.Params = nil
+		p.Scopes = slices.DeleteFunc(p.Scopes, func(scope string) bool { return scope == oauth.OfflineAccess })
+	case mode == offlineWithoutPrompt:
+		b.Unprompted = slices.Contains(p.Params, consentPrompt)
+		p.Params = slices.DeleteFunc(p.Params, func(param string) bool { return param == consentPrompt })
 	}
+	b.Offline = mode != online && slices.Contains(p.Scopes, oauth.OfflineAccess)
 	options := append(oauth.AuthOptions(p.Params), oauth2.SetAuthURLParam("nonce", b.Nonce), oauth2.S256ChallengeOption(b.Verifier))
 	flow := oauth2.Config{ClientID: v.c.Login.ClientID, RedirectURL: redirect, Scopes: p.Scopes, Endpoint: oauth2.Endpoint{AuthURL: server.AuthorizeURL}}
 	return flow.AuthCodeURL(b.State, options...), b, nil
@@ -141,15 +156,7 @@ func (a *Auth) CodeOf(query url.Values, b Begun) (string, error) {
 	return code, nil
 }
 
-// FinishLogin exchanges an authorization code for user credentials that Authenticate and
-// AuthenticateAdmin accept on every node.
-func (a *Auth) FinishLogin(ctx context.Context, b Begun, code string) (credentials string, err error) {
-	id, err := a.FinishSignIn(ctx, b, code)
-	a.DiscardTokens(ctx, b.Issuer, id)
-	return id.Credentials, err
-}
-
-// FinishSignIn is like FinishLogin, but also returns the user and the issuer's tokens.
+// FinishSignIn exchanges an authorization code for the user and the issuer's tokens, which the caller must store.
 func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Identity, err error) {
 	ctx, cancel := context.WithTimeout(ctx, loginWait)
 	defer cancel()

@@ -159,7 +159,9 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 		if g.issued.lacksGroups || len(c.Inherited) > 0 { // nodes do not watch the stored groups
 			g.refresh = time.Now().Add(time.Minute)
 		}
-		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: groups}); isNews(&o, c, u, &seen) || lacksUndatedEmail(view, u, claimed) || returns(c, claimed) {
+		o := fsm.Observation{User: c.Principal, Identity: claimed, Groups: groups}
+		changesRecords := isNews(&o, c, u, &seen) || renewsConfirmation(view, &o, &seen) || lacksUndatedEmail(view, u, claimed)
+		if changesRecords || returns(c, claimed) {
 			g.refresh = time.Now().Add(observationRetry)
 			a.observe(ctx, view, o, c)
 		}

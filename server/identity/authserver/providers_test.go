@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
@@ -215,8 +216,8 @@ func TestGitHub(t *testing.T) {
 		w.wantCaller(tokens.Access, "583231 acme,acme/sre,other")
 		_, begun, err := w.auth.BeginLogin(t.Context(), "github", gateway)
 		w.check(err)
-		if _, err := w.auth.FinishLogin(t.Context(), begun, "code"); err != nil || revocations.Load() != 1 {
-			t.Errorf("a browser session revoked %d tokens, want its own: %v", revocations.Load(), err)
+		if _, err := w.auth.FinishLogin(t.Context(), begun, "code", new(exchange.Request)); err != nil || revocations.Load() != 0 {
+			t.Errorf("a browser session revoked %d tokens, although the gateway stores its token: %v", revocations.Load(), err)
 		}
 		status = http.StatusForbidden // a rate limit
 		tokens = w.wantOK(w.later(tokens))

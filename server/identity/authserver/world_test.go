@@ -148,6 +148,10 @@ func (authFakes) Admitted(*exchange.Caller)                   {}
 func (authFakes) StartCheck(record.Principal, time.Duration)  {}
 func (authFakes) Challenged(auth.Challenged)                  {}
 
+func (f authFakes) SaveIdentity(ctx context.Context, id *auth.Identity, propose func(context.Context, fsm.Command) error) error {
+	return f.accounts.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, propose)
+}
+
 func (w *world) newAuth(o auth.Options) *auth.Auth {
 	f := authFakes{world: w}
 	a, err := auth.New(f, f, f, nil, nil, auth.Config{Options: o, Actor: node})

@@ -291,6 +291,9 @@ func (p *Policy) Doubt(c *exchange.Caller, act *Act) string {
 		s, _ := record.ParseSubject(b.Subject)
 		return c.Doubt(s)
 	}
+	if p.NeedsConfirmation(c, act) {
+		return exchange.UnconfirmedGroupsDoubt
+	}
 	if c.Limited {
 		c = c.TokenUser()
 	}
