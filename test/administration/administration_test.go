@@ -91,6 +91,9 @@ func (s *sequence) run() {
 		s.checkDeactivated()
 		s.checkOffboarded()
 	}
+	if s.violation == "" && s.random.IntN(4) == 0 {
+		s.confirmPeople(restore < 0)
+	}
 }
 
 func pick[T any](s *sequence, list []T) T { return list[s.random.IntN(len(list))] }

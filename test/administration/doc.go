@@ -19,6 +19,10 @@
 //   - Provisioning a user, with or without scim.groups, lifts no restriction. A restriction on a group also
 //     applies to a member whom only the directory lists, and to a member's JWT without a groups claim.
 //   - A token for a person makes no call and no admin request that the person's newest JWT cannot make.
+//   - After each kind of sign-in, a person's token stops when the provider ends the person, and loses the groups
+//     that the person loses, also across a restore. A token whose user nobody can confirm is named by status, and
+//     stops after seven days.
+//   - A role's condition that excludes a user also excludes the user's JWT without a groups claim.
 //   - An adoption never admits the token of a user who has left.
 //   - A change followed by its revert leaves an equal export. A rejected revert changes nothing.
 //

@@ -99,6 +99,12 @@ func (s *sequence) identity() {
 		} else if len(reached) > 0 {
 			s.violate("an unknown fact allows a denied call", "%v", reached)
 		}
+		if strings.Contains(rule.put, "no-temps") {
+			time.Sleep(6 * time.Second) // the node stores the groups
+			if allowed(user.tokenWith("mcp", jwt.MapClaims{"groups": nil})) {
+				s.violate("an absent claim passes a role's condition", "%s", user.user)
+			}
+		}
 		if !rule.grants {
 			s.checkProvisionedVisitor(user, strings.Contains(who, "temps"), tokens, allowed)
 		}
