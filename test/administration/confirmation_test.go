@@ -55,6 +55,7 @@ func (s *sequence) confirmPeople(restores bool) {
 	}
 	time.Sleep(12 * time.Second)
 	c.check(0)
+	c.checkPortal()
 	if restores {
 		s.cluster.AwaitBackup()
 		s.must(s.cluster.Token, "pitr", "label", "people")
@@ -146,16 +147,35 @@ func (c *company) check(age time.Duration) {
 	}
 }
 
-func (c *company) authenticate(p *person) {
-	user := c.gateway.UserWith(p.name, "")
+// checkPortal checks that the portal warns exactly the people about whom the gateway cannot ask.
+func (c *company) checkPortal() {
+	for _, p := range c.people {
+		if p.way == "never" {
+			continue
+		}
+		form := url.Values{"token": {c.provider.Sign(c.claimsOf(p))}}
+		page, err := c.gateway.UserWith(p.name, "").Open(c.gateway.URL+"/connections/-/signin", form)
+		if err != nil || strings.Contains(page.Text, "will lose access") == p.canBeAsked() {
+			c.violate("the portal warns the wrong people", "%+v: %v", *p, err)
+		}
+	}
+}
+
+// claimsOf returns the claims of a new JWT.
+func (c *company) claimsOf(p *person) jwt.MapClaims {
 	groups := []string{"operators"}
 	if p.lostGroup {
 		groups = []string{"guests"}
 	}
-	claims := jwt.MapClaims{
+	return jwt.MapClaims{
 		"iss": c.provider.URL, "aud": "mcp", "sub": oauthtest.Subject(p.name), "groups": groups,
 		"iat": time.Now().Unix(), "exp": time.Now().Add(5 * time.Minute).Unix(),
 	}
+}
+
+func (c *company) authenticate(p *person) {
+	user := c.gateway.UserWith(p.name, "")
+	claims := c.claimsOf(p)
 	var err error
 	switch p.way {
 	case "client":

@@ -74,7 +74,10 @@ func (v *visit) servePortal(path string) error {
 func (v *visit) showTab(tab, item string) error {
 	p := page{Portal: &portal{Tab: tab}}
 	err := v.read(func(view *fsm.View) (err error) {
-		p.Portal.Unconfirmed = v.unconfirmed(view)
+		p.Portal.Unconfirmed, err = v.unconfirmed(view)
+		if err != nil {
+			return err
+		}
 		p.Portal.Awaited, err = v.approver().Awaited(v.r.Context(), view)
 		return err
 	})

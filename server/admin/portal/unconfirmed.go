@@ -15,17 +15,16 @@ type unconfirmed struct {
 	SignIn  link // zero if the issuer has no login
 }
 
-// unconfirmed returns the warning for a session that began with an API token, or nil. Any other session has just
-// confirmed its user.
-func (v *visit) unconfirmed(view *fsm.View) *unconfirmed {
-	if !v.auth.MustSignIn(view, &v.caller) {
-		return nil
+// unconfirmed returns the warning for the signed-in user, or nil.
+func (v *visit) unconfirmed(view *fsm.View) (*unconfirmed, error) {
+	until, err := v.auth.SignInDeadline(view, &v.caller)
+	if err != nil || until.IsZero() {
+		return nil, err
 	}
-	until := v.caller.ConfirmedUntil
 	warning := &unconfirmed{Until: until.UTC().Format("Jan 2 at 15:04 UTC"), Expired: time.Now().After(until)}
 	issuer := v.c.IssuerNames[v.caller.Principal.Issuer]
 	if slices.Contains(v.auth.Logins(), issuer) {
 		warning.SignIn = link{issuer, v.base + "/-/signin?" + url.Values{"issuer": {issuer}}.Encode()}
 	}
-	return warning
+	return warning, nil
 }

@@ -110,9 +110,9 @@ func (b Binder) lastCheck(view *fsm.View, user record.Principal) (at time.Time, 
 	return c.Checked.Time(), c.Tokens.Refreshable || c.Tokens.Expires == 0
 }
 
-// MustSignIn reports whether the user of a bound API token is to be warned that Caller.ConfirmedUntil is near or
+// mustSignIn reports whether the user of a bound API token is to be warned that Caller.ConfirmedUntil is near or
 // has passed. A user who was never confirmed gets the whole period as notice, unless the gateway can ask.
-func (a *Auth) MustSignIn(view *fsm.View, c *exchange.Caller) bool {
+func (a *Auth) mustSignIn(view *fsm.View, c *exchange.Caller) bool {
 	switch {
 	case c.ConfirmedUntil.IsZero():
 		return false
@@ -123,6 +123,44 @@ func (a *Auth) MustSignIn(view *fsm.View, c *exchange.Caller) bool {
 	}
 	_, canAsk := a.binder.lastCheck(view, c.Principal)
 	return !canAsk
+}
+
+// SignInDeadline returns the time by which the user of a browser session must sign in again, or else the user's
+// API tokens lose access. It returns the zero time if the user needs no warning.
+func (a *Auth) SignInDeadline(view *fsm.View, c *exchange.Caller) (time.Time, error) {
+	if c.IsToken() {
+		if a.mustSignIn(view, c) {
+			return c.ConfirmedUntil, nil
+		}
+		return time.Time{}, nil
+	}
+	if _, canAsk := a.binder.lastCheck(view, c.Principal); canAsk {
+		return time.Time{}, nil
+	}
+	for t, err := range view.Tokens(0, "") {
+		if err != nil {
+			return time.Time{}, err
+		}
+		if t.Principal != c.Principal || a.hasExpired(&t) {
+			continue
+		}
+		holder := HolderOf(&t)
+		if err := a.binder.BindStored(view, &holder); err != nil {
+			return time.Time{}, err
+		}
+		if holder.ConfirmedUntil.IsZero() {
+			continue
+		}
+		if time.Since(holder.Confirmed) > fsm.PresenceInterval { // the confirmation by c has not committed yet
+			return time.Now().Add(confirmationLifetime), nil
+		}
+		return holder.ConfirmedUntil, nil
+	}
+	return time.Time{}, nil
+}
+
+func (a *Auth) hasExpired(t *record.Token) bool {
+	return t.Expires != 0 && !a.node.Now().Before(t.Expires.Time())
 }
 
 // renewsConfirmation reports whether committing o would renew a confirmation that is due.

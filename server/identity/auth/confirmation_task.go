@@ -106,7 +106,7 @@ func (a *Auth) reviewTokens(ctx context.Context, withAllUsers bool) (*tokenRevie
 }
 
 func (a *Auth) reviewToken(view *fsm.View, t *record.Token, r *tokenReview) error {
-	if t.Expires != 0 && !a.node.Now().Before(t.Expires.Time()) {
+	if a.hasExpired(t) {
 		return nil
 	}
 	u, err := view.UserOrNew(0, t.Principal)
@@ -127,7 +127,7 @@ func (a *Auth) reviewToken(view *fsm.View, t *record.Token, r *tokenReview) erro
 		r.checks += a.startChecks(view, &c, idleCheckAge)
 	}
 	expiresFirst := t.Expires != 0 && t.Expires.Time().Before(c.ConfirmedUntil)
-	if a.MustSignIn(view, &c) && !expiresFirst {
+	if a.mustSignIn(view, &c) && !expiresFirst {
 		r.add(t.Name, c.ConfirmedUntil)
 	}
 	if a.binder.Issuer(t.Principal.Issuer).hasLogin() || u.Known() {
