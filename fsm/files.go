@@ -79,8 +79,10 @@ func (*BindFiles) kind() kind { return kindBindFiles }
 func (c *BindFiles) validate() error { return c.Files.Validate() }
 
 func (c *BindFiles) apply(t *tx) Outcome {
-	found, f := &c.Files, t.files(c.Files.ID)
-	was, alias := f.Node, f.ID.Alias
+	found := &c.Files
+	f := t.files(found.ID)
+	was := f.Node
+	alias := f.ID.Alias
 	u, _ := t.upstream(alias)
 	switch _, former := f.FormerOn(found.Node); {
 	case u == nil || u.Files != record.FilesKeep || !f.ID.Shared() && u.SessionMode != record.ModePerPrincipal:
@@ -92,9 +94,12 @@ func (c *BindFiles) apply(t *tx) Outcome {
 	case was == "" && t.count(tableFilesCount.textKey(t.scope, alias)) >= record.MaxFileUsers:
 		return reject(fault.Quota, "upstream %s has reached the limit of %d users with files", quote(alias), record.MaxFileUsers)
 	case was == "":
-		f.Node, f.Since = found.Node, t.now
+		f.Node = found.Node
+		f.Since = t.now
+		f.FirstUsed = found.FirstUsed
 	}
-	f.Home, f.Written = f.Home || found.Home, f.Written || found.Written
+	f.Home = f.Home || found.Home
+	f.Written = f.Written || found.Written
 	for _, path := range found.Paths {
 		if !slices.Contains(f.Paths, path) && len(f.Paths) < record.MaxFilePaths {
 			f.Paths = append(f.Paths, path)

@@ -23,7 +23,7 @@ func (s *script) fillFiles(d *datadriven.TestData) string {
 func TestSlotNamesTheOwnerOfItsHome(t *testing.T) {
 	ann := record.FilesID{User: record.Principal{Issuer: "corp", Subject: "ann"}}
 	for _, variant := range []string{"", "7"} {
-		slot := record.HomeSlot(ann.User, variant)
+		slot := record.HomeSlot(ann, variant)
 		if record.FilesOwner(slot) != ann.Owner() || record.SlotOwner(slot) != record.OwnerOf(ann.User) || record.SharedSlot(slot) {
 			t.Errorf("slot %q does not belong to %s", slot, ann.Owner())
 		}

@@ -44,7 +44,10 @@ func mergeUser(m *merging, own, later *record.User) {
 		m.preserve(Restriction, "had the name and address erased", func() error {
 			m.t.saveUser(m.t.userOrNew(p)) // the user's tokens can be older than the user's record
 			m.t.eraseUser(p, later.Erased)
-			return update(func(u *record.User) { u.ErasedAddress = cmp.Or(later.ErasedAddress, u.ErasedAddress) })()
+			return update(func(u *record.User) {
+				u.ErasedAddress = cmp.Or(later.ErasedAddress, u.ErasedAddress)
+				u.Term = max(u.Term, later.Term) // a release erases the user
+			})()
 		})
 	}
 	if newer := later.Identity.Issued > max(own.Identity.Issued, own.Erased); later.Released && (newer || !own.Released) {

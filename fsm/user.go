@@ -256,42 +256,6 @@ func (v *View) UserOrNew(scope record.Scope, p record.Principal) (u record.User,
 	return u, err
 }
 
-// HeldSince returns the time up to which the ID p may have belonged to another holder, or 0. The name of a
-// revoked API token can be used again, so such an ID begins with its oldest token.
-func (v *View) HeldSince(scope record.Scope, p record.Principal) (record.LogTime, error) {
-	released, created, err := v.latestStarts(scope, p)
-	if created != 0 && err == nil {
-		each(v.Tokens(scope, ""), &err, func(t record.Token) {
-			if t.Principal == p {
-				created = min(created, t.Created)
-			}
-		})
-	}
-	return max(released, created), err
-}
-
-// latestStarts returns when the ID p was released, and when the API token with that ID as its name was created.
-func (v *View) latestStarts(scope record.Scope, p record.Principal) (released, created record.LogTime, err error) {
-	u, err := v.UserOrNew(scope, p)
-	if err == nil && p.Issuer == record.TokenIssuer {
-		var t record.Token
-		if _, err = v.read(tableToken.textKey(scope, p.Subject), &t); t.Principal == p {
-			created = t.Created
-		}
-	}
-	return u.HeldSince(), created, err
-}
-
-// PredatesUser reports whether a record of p that was created at the given time may belong to an earlier
-// holder of the ID. It returns true if the user cannot be read.
-func (v *View) PredatesUser(scope record.Scope, p record.Principal, created record.LogTime) bool {
-	if released, named, err := v.latestStarts(scope, p); err == nil && created >= max(released, named) {
-		return false // without reading all tokens
-	}
-	since, err := v.HeldSince(scope, p)
-	return err != nil || created < since
-}
-
 // maxSpellings limits the result of UserSpellings.
 const maxSpellings = 32
 

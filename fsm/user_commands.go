@@ -149,6 +149,9 @@ func (c *ReleaseAddress) apply(t *tx) Outcome {
 		t.eraseUser(c.From, t.now)
 		u = t.userOrNew(c.From)
 		u.Accounts = nil
+		if t.meta.ClusterVersion >= HoldersSince {
+			u.Term = t.now
+		}
 		t.saveUser(u)
 		t.signOut(c.From, cutoffRevoked)
 	}

@@ -93,8 +93,8 @@ func (n portalNode) Approver(credentials string, q *exchange.Request) portal.App
 
 func (n portalNode) ConsoleLink(id string) string { return n.s.consoleLink(id) }
 
-func (n portalNode) CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (audit.OwnCalls, error) {
-	return n.s.auditReader.CallsOf(ctx, view, user)
+func (n portalNode) CallsOf(ctx context.Context, view *fsm.View, user record.Principal, heldSince record.LogTime) (audit.OwnCalls, error) {
+	return n.s.auditReader.CallsOf(ctx, view, user, heldSince)
 }
 
 func (n portalNode) UpstreamStates(ctx context.Context, view *fsm.View, aliases []string) ([]adminapi.Upstream, error) {

@@ -94,6 +94,7 @@ type dataPlane struct {
 	installer       *packages.Installer
 	placement       *placement.Placement
 	homes           *homes.Store
+	callersChanged  chan struct{} // capacity 1; wakes stopEndedProcesses
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams
 	lastSeen        *lastseen.Store

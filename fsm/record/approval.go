@@ -145,6 +145,8 @@ type Approval struct {
 	Updated   LogTime       `cbor:"19,keyasint,omitempty" merge:"merged"`
 	Expires   LogTime       `cbor:"20,keyasint,omitempty" merge:"merged"` // deadline for the decision, then for the call
 	SentAt    LogTime       `cbor:"21,keyasint,omitempty" merge:"merged"` // when an identical call was last sent, before this request
+
+	Holder Holder `cbor:"22,keyasint,omitzero" merge:"merged"` // of the requester, unless its creators imply it
 }
 
 // StateAt returns the state of a, taking into account that it may have expired. A restore starts a

@@ -49,11 +49,12 @@ func (u *Upstream) validateFiles(p *problems) {
 	}
 }
 
-// A FilesID identifies the files of one user at a stdio upstream. Without a user, it identifies the files that all
+// A FilesID identifies the files of one holder at a stdio upstream. Without a user, it identifies the files that all
 // users share: the home of a shared process, and the paths that the command names.
 type FilesID struct {
-	Alias string    `cbor:"1,keyasint"`
-	User  Principal `cbor:"2,keyasint,omitzero"`
+	Alias  string    `cbor:"1,keyasint"`
+	User   Principal `cbor:"2,keyasint,omitzero"`
+	Holder Holder    `cbor:"3,keyasint,omitzero"`
 }
 
 // SharedFiles is the owner of the files that all users share.
@@ -67,7 +68,7 @@ func (id FilesID) Owner() string {
 	if id.Shared() {
 		return SharedFiles
 	}
-	hash := ErasureOf(UserOf(id.User).String())
+	hash := ErasureOf(UserOf(id.User).String() + id.Holder.Suffix())
 	return hex.EncodeToString(hash[:12])
 }
 
@@ -83,10 +84,14 @@ func (id FilesID) Validate() error {
 // homeSlotPrefix begins the slot of a process that runs in its user's home.
 const homeSlotPrefix = "u"
 
-// HomeSlot returns the slot of the process that runs in the home of user. variant, which can be empty, distinguishes
+// HomeSlot returns the slot of the process that runs in the home id. variant, which can be empty, distinguishes
 // successive processes.
-func HomeSlot(user Principal, variant string) string {
-	return strings.TrimSuffix(homeSlotPrefix+FilesID{User: user}.Owner()+"."+variant, ".") + "-" + OwnerOf(user)
+func HomeSlot(id FilesID, variant string) string {
+	slot := homeSlotPrefix + id.Owner()
+	if variant != "" {
+		slot += "." + variant
+	}
+	return slot + "-" + OwnerOf(id.User)
 }
 
 // FilesOwner returns the FilesID.Owner in a result of HomeSlot, and "" for any other slot.
@@ -108,6 +113,8 @@ type Files struct {
 	Written bool     `cbor:"6,keyasint,omitempty"` // the server has changed a path that is not a directory in its arguments
 
 	Former []FormerFiles `cbor:"7,keyasint,omitempty"`
+
+	FirstUsed LogTime `cbor:"8,keyasint,omitempty"` // when a user's home was created; 0 before cluster version 9
 }
 
 // FormerFiles requires a node to give up its copy of the files, unless it has created that copy after At.

@@ -106,6 +106,7 @@ type Session struct {
 	LogLevel     string            `cbor:"20,keyasint,omitempty" merge:"rewound"` // from logging/setLevel; empty if never set
 	Attachments  []Attachment      `cbor:"21,keyasint,omitempty" merge:"rewound"` // upstream session state, sorted by alias
 	Tasks        bool              `cbor:"22,keyasint,omitempty" merge:"rewound"` // the gateway offered tasks to its client
+	Holder       Holder            `cbor:"23,keyasint,omitzero" merge:"rewound"`  // whose callers use a shared session
 }
 
 // Expires returns the earliest time at which s can expire without further activity: LastActive +

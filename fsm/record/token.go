@@ -46,6 +46,10 @@ type Token struct {
 	// Owned is set if Principal is a user without an identity provider, and the token is how that user
 	// authenticates. The token then reaches the user's accounts, whoever created it.
 	Owned bool `cbor:"16,keyasint,omitempty" merge:"exclusive"`
+
+	// Holding is nil if the secret is from before cluster version 9; see Held. It changes only together with Hash or
+	// Creators, which decide a restore.
+	Holding *Holding `cbor:"17,keyasint,omitempty" merge:"rewound"`
 }
 
 // Validate reports every error in t.

@@ -123,6 +123,9 @@ type User struct {
 
 	// BrowserSignedOut ends the sessions of the console and the portal that began at or before it.
 	BrowserSignedOut LogTime `cbor:"15,keyasint,omitempty" merge:"rewound"`
+
+	// Term is the Holder.Term of a user of an identity provider. The release of the ID sets it.
+	Term LogTime `cbor:"20,keyasint,omitempty" merge:"merged"`
 }
 
 // HeldSince returns the time up to which the ID of u may have belonged to another person, or 0. The

@@ -128,6 +128,9 @@ type TokenDocument struct {
 	// Use the secret that the cluster already stores.
 	KeepSecret bool `json:"keep_secret,omitempty" title:"Keep the stored secret" impact:"known"`
 
+	// Let a new hash reach the existing files of the token's user.
+	HandOver bool `json:"hand_over,omitempty" title:"Hand over existing files" impact:"known"`
+
 	// At most 366 days from now.
 	Expires Time `json:"expires,omitzero" title:"Expires" impact:"unknown"`
 

@@ -18,7 +18,20 @@ type Files struct {
 	// `available`, `unavailable` (the node is down or draining), `missing`, `stranded` (the shared files are on
 	// another node) or `unused` (a copy that no process uses).
 	State string `cbor:"9,keyasint,omitempty" json:"state,omitempty"`
+
+	// Identifies one holder of the user's ID at every upstream, and names the home's directory.
+	ID string `cbor:"10,keyasint,omitempty" json:"id,omitempty"`
+
+	// Omitted for the user's own home. `delegate` is the home of the tokens that somebody else created for the user,
+	// and `earlier` is that of an earlier holder of the ID.
+	Holder string `cbor:"11,keyasint,omitempty" json:"holder,omitempty"`
 }
+
+// Values of Files.Holder.
+const (
+	HolderDelegate = "delegate"
+	HolderEarlier  = "earlier"
+)
 
 // Values of Files.State.
 const (
@@ -52,6 +65,10 @@ func FilesOf(f *record.Files) Files {
 	shown := Files{Upstream: f.ID.Alias, Node: f.Node, Since: TimeAt(f.Since), Paths: f.Paths}
 	if !f.ID.Shared() {
 		shown.User = record.UserOf(f.ID.User).String()
+		shown.ID = f.ID.Owner()
+	}
+	if f.ID.Holder.Delegate != 0 {
+		shown.Holder = HolderDelegate
 	}
 	return shown
 }
@@ -64,6 +81,7 @@ type FilesRequest struct {
 	User  string `cbor:"12,keyasint,omitempty" query:"user"`                                              // return only the files of this user
 	After string `cbor:"13,keyasint,omitempty" query:"after"`                                             // pass `next` from the previous page
 	Limit uint64 `cbor:"14,keyasint,omitempty" query:"limit" schema:"minimum=1 maximum=1000 default=100"` // 1 to 1000; 0 means 100
+	ID    string `cbor:"15,keyasint,omitempty" query:"id"`                                                // return only the files with this ID
 }
 
 // MoveFilesRequest moves or discards files of a stdio upstream. If it fails midway, it can be repeated.
@@ -77,6 +95,7 @@ type MoveFilesRequest struct {
 type MoveFilesSpec struct {
 	Node string `cbor:"11,keyasint,omitempty" json:"node,omitempty"`
 	User string `cbor:"12,keyasint,omitempty" json:"user,omitempty"`
+	ID   string `cbor:"15,keyasint,omitempty" json:"id,omitempty"` // as in `Files`
 
 	To      string `cbor:"13,keyasint,omitempty" json:"to,omitempty"`      // the node to which the files were copied
 	Discard bool   `cbor:"14,keyasint,omitempty" json:"discard,omitempty"` // deletes the homes, and unbinds all other paths

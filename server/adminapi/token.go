@@ -28,6 +28,10 @@ type TokenSpec struct {
 	// under the issuer `mcpraft` means that user, and an address means the user who owns it. In a cluster with an
 	// identity provider, any other name under `mcpraft` requires this field.
 	LiteralUser bool `cbor:"18,keyasint,omitempty" json:"literal_user,omitempty" since:"5"`
+
+	// Whether the token reaches the existing homes of its user, or of the last holder of its name. It needs the
+	// permission upstreams.move_files on their servers.
+	HandOver bool `cbor:"19,keyasint,omitempty" json:"hand_over,omitempty"`
 }
 
 // A Token is a stored API token without its secret, which cannot be read back.

@@ -10,7 +10,14 @@ type TokenRotation struct {
 
 	// New lifetime from now, 1s to 366d. If absent, the expiration time is unchanged.
 	TTL Duration `cbor:"12,keyasint,omitempty" json:"ttl,omitzero"`
+
+	// Whether the new secret reaches the token's homes. If the token has homes and the caller is not its holder, the
+	// rotation requires this field, and the permission upstreams.move_files on their servers.
+	HandOver bool `cbor:"13,keyasint,omitempty" json:"hand_over,omitempty"`
 }
+
+// DetailHomes is the key in the details of an error that counts the homes which a new secret would reach.
+const DetailHomes = "homes"
 
 // RotateTokenRequest replaces the secret of an API token and retains its settings. IfMatch is
 // optional.

@@ -30,7 +30,7 @@ func (v *visit) fillActivity(p *page) error {
 	ctx, cancel := context.WithTimeout(v.r.Context(), searchTimeout)
 	defer cancel()
 	return v.read(func(view *fsm.View) error {
-		found, err := v.c.Node.CallsOf(ctx, view, v.caller.Principal)
+		found, err := v.c.Node.CallsOf(ctx, view, v.caller.Principal, v.caller.Holding.Since)
 		if err != nil {
 			return err
 		}

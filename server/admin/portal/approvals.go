@@ -115,7 +115,7 @@ func (v *visit) ownApprovals() (own []heldCall, err error) {
 			if err != nil {
 				return err
 			}
-			if a.Requester.Principal == v.caller.Principal && !view.PredatesUser(0, v.caller.Principal, a.Created) {
+			if approval.IsOwn(&v.caller, &a) {
 				a.State = a.StateAt(view.Meta().Timeline, approval.TimeIn(view, v.replica.Now()))
 				c := summaryOf(new(adminapi.ApprovalOf(&a)))
 				c.Tool = safetext.Escape(v.toolName(view, a.Server, a.Tool))

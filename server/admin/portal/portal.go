@@ -22,7 +22,7 @@ type Node interface {
 	// ConsoleLink returns the URL of an approval in the console.
 	ConsoleLink(id string) string
 	// CallsOf returns the recent calls of a user. See audit.Reader.CallsOf.
-	CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (audit.OwnCalls, error)
+	CallsOf(ctx context.Context, view *fsm.View, user record.Principal, heldSince record.LogTime) (audit.OwnCalls, error)
 	// UpstreamStates returns upstreams with the health that administrators see.
 	UpstreamStates(ctx context.Context, view *fsm.View, aliases []string) ([]adminapi.Upstream, error)
 }

@@ -40,6 +40,10 @@ type Caller struct {
 	// identity provider has rejected.
 	Delegated bool
 
+	// Holding determines which of the things that are stored for Principal belong to the caller. Authentication
+	// computes it. See Holds.
+	Holding record.Holding `json:"-" cbor:"-"`
+
 	Limited bool `json:",omitempty" cbor:",omitempty"` // an API token that allows only what TokenUser is also allowed
 
 	SignedIn bool // the gateway issued the token; Method is then "jwt", because the same rules apply

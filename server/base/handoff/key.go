@@ -10,8 +10,7 @@ import (
 )
 
 // Key returns the key of a value that belongs to a call of c. parts must identify the call. The callers
-// of one user share a key only if they have the same OAuth client, and if nobody else can hold their
-// tokens or the same parties can.
+// of one user share a key only if they have the same OAuth client and the same holder.
 func Key(c *exchange.Caller, parts ...[]byte) record.ID {
 	holder := []string{c.Principal.Issuer, c.Principal.Subject, ""}
 	if !c.SelfReported {
@@ -19,9 +18,12 @@ func Key(c *exchange.Caller, parts ...[]byte) record.ID {
 	}
 	if c.Delegated {
 		holder = append(holder, "delegated")
-		for _, creator := range c.Creators {
-			holder = append(holder, creator.Issuer, creator.Subject)
-		}
+	}
+	for _, creator := range c.KeyCreators() {
+		holder = append(holder, creator.Issuer, creator.Subject)
+	}
+	if stored := c.StoredHolder(); !stored.IsZero() {
+		holder = append(holder, stored.Suffix())
 	}
 	h := sha256.New()
 	fmt.Fprintf(h, "%q", holder)

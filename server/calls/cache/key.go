@@ -40,10 +40,17 @@ func publicKey(r *Request, revision, generation uint64) key {
 	return sha256.Sum256(b)
 }
 
-// of derives the private key for one principal, or for one of its sessions.
-func (k key) of(who record.Principal, session string) key {
-	b := append(append(make([]byte, 0, 256), 0), k[:]...)
-	return sha256.Sum256(appendTexts(b, who.Issuer, who.Subject, session))
+// of derives the private key for one holder, or for one of its sessions.
+func (k key) of(who record.Principal, held *record.Holding, session string) key {
+	b := append(make([]byte, 0, 256), 0)
+	b = append(b, k[:]...)
+	b = appendTexts(b, who.Issuer, who.Subject, session)
+	if !held.Holder.IsZero() || held.Since != 0 {
+		b = binary.BigEndian.AppendUint64(b, uint64(held.Holder.Term))
+		b = binary.BigEndian.AppendUint64(b, held.Holder.Delegate)
+		b = binary.BigEndian.AppendUint64(b, uint64(held.Since))
+	}
+	return sha256.Sum256(b)
 }
 
 func appendTexts(b []byte, texts ...string) []byte {

@@ -29,6 +29,7 @@ type Request struct {
 	ReadOnly bool   // the server annotates the tool as read-only
 
 	Principal record.Principal
+	Holding   record.Holding
 	Session   string // "" if none
 
 	// Account identifies the account and identity that the server sees, or is "" if it sees only the
@@ -121,7 +122,7 @@ func (q *Question) prepare() {
 		session = q.r.Session
 	}
 	q.public = publicKey(&q.r, q.plan.revision, q.generation)
-	q.private = q.public.of(q.r.Principal, session)
+	q.private = q.public.of(q.r.Principal, &q.r.Holding, session)
 
 	s := q.plan.server
 	q.tags = append(make([]tag, 0, 5), tagAll, s.tag)

@@ -17,7 +17,7 @@ func (d *Dispatcher) fetch(ctx context.Context, by upstream.Caller, scope upstre
 	}
 	use := d.cache.Consider(cache.Request{
 		Server: t.server, Message: t.request, Item: t.item, ReadOnly: t.hints.ReadOnly,
-		Principal: by.Principal, Session: by.Session, Account: scope.Key,
+		Principal: by.Principal, Holding: t.of.Request.Caller.Holding, Session: by.Session, Account: scope.Key,
 		Modern: by.Modern, Version: string(by.Version), Capabilities: by.Capabilities, Tasks: by.Tasks, NoInput: by.NoInput,
 	})
 	if use.Watched || use.Question != nil {

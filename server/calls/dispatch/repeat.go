@@ -98,10 +98,12 @@ func (d *Dispatcher) FirstCallNeedsInput(ctx context.Context, t *Target) bool {
 func (d *Dispatcher) responseOf(ctx context.Context, t *Target, first *task.Task) (*mcp.Message, error) {
 	from := first.State.Checkpoint
 	state, _ := mcp.RequestState([]byte(from.Round))
-	switch erased, err := d.claims.ErasedSince(ctx, first); {
+	erased, err := d.claims.ErasedSince(ctx, first)
+	caller := &t.of.Request.Caller
+	switch {
 	case err != nil:
 		return nil, notClaimed(ctx, t, err)
-	case erased:
+	case erased, !caller.IsUserOf(first.Principal, caller.Holding.Holder, first.Created): // the key covers the holder
 		return nil, outcomeUnknown(first, "erased")
 	case from.Mixed, first.Reason == task.SenderChanged, first.Reason != record.TaskRestored && first.Request.Sender != d.sender(t):
 		return nil, outcomeUnknown(first, "it had another login or other forwarded headers, or used another virtual server or process")

@@ -403,7 +403,7 @@ func (b *backgroundCall) beginAsk() (asker, error) {
 // detach moves the call from the waiting request to a stream. b.mu must be held.
 func (b *backgroundCall) detach() error {
 	id := mcp.TextID(rand.Text()[:12])
-	call, live, start, err := b.r.sessions.Detach(b.ctx, b.q.Caller.Principal, b.to.Server(), upstream.SharedCapabilities(b.caller.Capabilities), id)
+	call, live, start, err := b.r.sessions.Detach(b.ctx, b.q.Caller.Principal, b.q.Caller.UpstreamHolder(), b.to.Server(), upstream.SharedCapabilities(b.caller.Capabilities), id)
 	if err != nil {
 		return err
 	}

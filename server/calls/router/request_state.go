@@ -56,9 +56,17 @@ func digestOf(parts ...[]byte) record.ID {
 
 // stateBinding returns the additional data of a request state: the caller, the endpoint and the call.
 func stateBinding(q *exchange.Request, to *dispatch.Target) []byte {
-	p, holder, m := q.Caller.Principal, task.HolderOf(&q.Caller), to.Request()
-	digest := digestOf([]byte(p.Issuer), []byte(p.Subject), mcp.Quote(holder.Client), strconv.AppendBool(nil, holder.Delegated),
-		[]byte(q.Alias), []byte(to.Server()), []byte(m.Method()), mcp.Quote(to.Item()), strictjson.Sorted(object(mcp.Field(m.Params(), "arguments"))))
+	user := q.Caller.Principal
+	client := task.ClientOf(&q.Caller)
+	m := to.Request()
+	parts := [][]byte{
+		[]byte(user.Issuer), []byte(user.Subject), mcp.Quote(client.ID), strconv.AppendBool(nil, client.Delegated),
+		[]byte(q.Alias), []byte(to.Server()), []byte(m.Method()), mcp.Quote(to.Item()), strictjson.Sorted(object(mcp.Field(m.Params(), "arguments"))),
+	}
+	if holder := q.Caller.StoredHolder(); !holder.IsZero() {
+		parts = append(parts, mcp.Quote(holder.Suffix()))
+	}
+	digest := digestOf(parts...)
 	return digest[:]
 }
 

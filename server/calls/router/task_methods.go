@@ -48,7 +48,7 @@ func (r *Router) findTask(ctx context.Context, q *exchange.Request, e endpoint, 
 	}
 	p := &polledTask{r: r, q: q}
 	switch p.Task, err = r.tasks.Get(ctx, id); {
-	case fault.Of(err) == fault.NotFound, err == nil && (p.IsClaim() || p.Principal != q.Caller.Principal || !p.Request.HeldBy(&q.Caller) || p.Endpoint != q.Alias):
+	case fault.Of(err) == fault.NotFound, err == nil && (p.IsClaim() || !p.HeldBy(&q.Caller) || p.Endpoint != q.Alias):
 		return nil, errNoTask
 	case err != nil:
 		return nil, err

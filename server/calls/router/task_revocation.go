@@ -17,7 +17,13 @@ import (
 
 // creatorOf returns the parts of its caller that a task stores.
 func creatorOf(t *task.Task) exchange.Caller {
-	return exchange.Caller{Principal: t.Principal, ClientID: t.Request.Holder.Client, Delegated: t.Request.Holder.Delegated, Creators: t.Request.Creators}
+	return exchange.Caller{
+		Principal: t.Principal,
+		ClientID:  t.Request.Client.ID,
+		Delegated: t.Request.Client.Delegated,
+		Creators:  t.Request.Creators,
+		Holding:   t.Request.Holding(),
+	}
 }
 
 // isTaskRevoked checks a task that has no owner.

@@ -417,13 +417,13 @@ func callsAreBounded(t *testing.T, w *world) {
 		calls = append(calls, a.call(id, call1, new(wire)))
 	}
 	for range maxCalls {
-		c, _, _, err := a.Detach(w.ctx, alice, "files", nil, call1)
+		c, _, _, err := a.Detach(w.ctx, alice, record.Holder{}, "files", nil, call1)
 		if err != nil {
 			t.Fatal(err)
 		}
 		calls = append(calls, c)
 	}
-	_, _, _, err := a.Detach(w.ctx, alice, "files", nil, call1)
+	_, _, _, err := a.Detach(w.ctx, alice, record.Holder{}, "files", nil, call1)
 	wantKind(t, err, fault.Quota, "a call too many")
 	for _, c := range calls {
 		c.Finish(answerTo(call1))

@@ -25,6 +25,7 @@ const (
 type Draft struct {
 	ID           string // record ID from NewID; "" generates a replicated ID
 	Caller       exchange.Caller
+	Holder       record.Holder       // only for a shared session
 	Protocol     mcp.Version         // negotiated
 	Capabilities []byte              // the client's raw JSON
 	ClientInfo   []byte              // the client's raw JSON
@@ -106,6 +107,7 @@ func (s *Sessions) creation(d *Draft) (*fsm.CreateSession, error) {
 	r := record.Session{
 		ID:           cmp.Or(d.ID, newRecordID()),
 		Principal:    d.Caller.Principal,
+		Holder:       d.Holder,
 		ClientID:     d.Caller.ClientID,
 		State:        record.Initializing,
 		Protocol:     string(d.Protocol),

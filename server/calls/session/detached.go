@@ -17,11 +17,11 @@ import (
 // maxRetained, because a client always fetches the response of a detached call afterward.
 const maxRetainedDetached = 4096
 
-// Detach opens a call in the session that Common returns for principal's callers. It returns the
+// Detach opens a call in the session that Common returns for a holder's callers. It returns the
 // session, and the event ID at which the call's stream starts. The errors are those of Common and
 // OpenCall.
-func (s *Sessions) Detach(ctx context.Context, principal record.Principal, alias string, capabilities []byte, request mcp.ID) (_ *Call, _ *Live, start string, err error) {
-	l, err := s.sharedSession(ctx, principal, principal, alias, capabilities)
+func (s *Sessions) Detach(ctx context.Context, principal record.Principal, holder record.Holder, alias string, capabilities []byte, request mcp.ID) (_ *Call, _ *Live, start string, err error) {
+	l, err := s.sharedSession(ctx, principal, principal, holder, alias, capabilities)
 	if err != nil {
 		return nil, nil, "", err
 	}

@@ -56,8 +56,8 @@ func (c *sharedSessions) recordRejection(key string) {
 }
 
 // Common returns the record ID and upstream state of the session that callers with the same
-// capabilities share at the upstream alias. The session is shared by the callers of principal, or
-// by all callers if principal is zero.
+// capabilities share at the upstream alias. The session is shared by the callers of one holder of
+// principal, or by all callers if principal is zero.
 //
 // Common creates the session if necessary, which counts against caller's creation rate. A shared
 // session behaves like any other: it counts against the principal's limit, appears in lists, and
@@ -65,8 +65,8 @@ func (c *sharedSessions) recordRejection(key string) {
 //
 // Common returns the errors of Admit, Create and Get. An Overloaded error applies only to these
 // capabilities.
-func (s *Sessions) Common(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (recordID string, held *record.Attachment, err error) {
-	l, err := s.sharedSession(ctx, caller, principal, alias, capabilities)
+func (s *Sessions) Common(ctx context.Context, caller, principal record.Principal, holder record.Holder, alias string, capabilities []byte) (recordID string, held *record.Attachment, err error) {
+	l, err := s.sharedSession(ctx, caller, principal, holder, alias, capabilities)
 	if err != nil {
 		return "", nil, err
 	}
@@ -76,9 +76,9 @@ func (s *Sessions) Common(ctx context.Context, caller, principal record.Principa
 
 // FindCommon is like Common, but creates no session. It returns nil if the upstream
 // state does not exist or cannot be read.
-func (s *Sessions) FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment {
+func (s *Sessions) FindCommon(ctx context.Context, principal record.Principal, holder record.Holder, alias string, capabilities []byte) *record.Attachment {
 	principal = sharedOwner(principal, alias)
-	like := record.Session{Principal: principal, Endpoint: alias, Capabilities: capabilities, Transport: transportShared}
+	like := record.Session{Principal: principal, Holder: holder, Endpoint: alias, Capabilities: capabilities, Transport: transportShared}
 	id, err := s.oldest(ctx, &like, raftnode.ReadOptions{Mode: raftnode.Any})
 	if id == "" || err != nil {
 		return nil
@@ -96,10 +96,10 @@ func sharedOwner(principal record.Principal, alias string) record.Principal {
 	return cmp.Or(principal, record.Principal{Issuer: record.NodeIssuer, Subject: alias})
 }
 
-func (s *Sessions) sharedSession(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (*Live, error) {
+func (s *Sessions) sharedSession(ctx context.Context, caller, principal record.Principal, holder record.Holder, alias string, capabilities []byte) (*Live, error) {
 	principal = sharedOwner(principal, alias)
-	like := record.Session{Principal: principal, Endpoint: alias, Capabilities: capabilities, Transport: transportShared}
-	key := principal.Issuer + "\x00" + principal.Subject + "\x00" + alias + "\x00" + string(capabilities)
+	like := record.Session{Principal: principal, Holder: holder, Endpoint: alias, Capabilities: capabilities, Transport: transportShared}
+	key := principal.Issuer + "\x00" + principal.Subject + holder.Suffix() + "\x00" + alias + "\x00" + string(capabilities)
 	if id, _ := s.shared.ids.Get(key); id != "" {
 		if l, err := s.Get(ctx, id, principal); fault.Of(err) != fault.NotFound {
 			return l, err
@@ -150,7 +150,7 @@ func (s *Sessions) findOrCreate(ctx context.Context, caller record.Principal, li
 	}
 	id, err = s.Create(ctx, &Draft{
 		Caller: exchange.Caller{Principal: like.Principal}, Protocol: mcp.NewestLegacy,
-		Capabilities: like.Capabilities, Endpoint: like.Endpoint, Transport: like.Transport,
+		Capabilities: like.Capabilities, Endpoint: like.Endpoint, Transport: like.Transport, Holder: like.Holder,
 		KeepOthers: like.Principal.Issuer == record.NodeIssuer, // they belong to other callers
 	})
 	if fault.Of(err) == fault.Quota {
@@ -178,7 +178,7 @@ func (s *Sessions) oldest(ctx context.Context, like *record.Session, o raftnode.
 		if err != nil {
 			return "", err
 		}
-		same := r.Transport == like.Transport && r.Endpoint == like.Endpoint && bytes.Equal(r.Capabilities, like.Capabilities)
+		same := r.Transport == like.Transport && r.Holder == like.Holder && r.Endpoint == like.Endpoint && bytes.Equal(r.Capabilities, like.Capabilities)
 		if same && open(&r) && (found.ID == "" || cmp.Or(cmp.Compare(r.Created, found.Created), cmp.Compare(r.ID, found.ID)) < 0) {
 			found = r
 		}

@@ -153,14 +153,18 @@ func (s *Claims) acquire(ctx context.Context, c *Call, bindings []record.ID, sus
 	claim := &Claim{claims: s, user: caller.Principal, destination: c.Destination}
 	claim.ctx, claim.Stop = context.WithCancelCause(s.lifetime())
 	if suspended != nil {
-		claim.from, claim.inputBy = suspended.State.Checkpoint, suspended.Expires.Time()
+		claim.from = suspended.State.Checkpoint
+		claim.inputBy = suspended.Expires.Time()
 		claim.mixed = claim.from.Mixed || c.Sender != suspended.Request.Sender
 		claim.run, err = s.Tasks.Adopt(ctx, suspended, claim.Stop)
 	} else {
 		draft := &Task{
 			ID: newID(), Owner: s.Tasks.self, Principal: caller.Principal, Server: c.Server, Tool: c.Tool, Retention: uint64(c.Window.Milliseconds()), Bindings: bindings,
-			Request: Request{Params: []byte("{}"), Holder: HolderOf(caller), Creators: caller.Creators, ID: c.From.ID, Sender: c.Sender},
+			Request: requestBy(caller),
 		}
+		draft.Request.Params = []byte("{}")
+		draft.Request.ID = c.From.ID
+		draft.Request.Sender = c.Sender
 		claim.run, err = s.Tasks.own(draft, claim.Stop, func() error { return s.create(ctx, draft) })
 	}
 	if err != nil {
@@ -205,8 +209,7 @@ func (s *Claims) Await(ctx context.Context, first *Task) (*Task, error) {
 // Running reports whether a process waits for the upstream's response to t.
 func (t *Task) Running() bool { return t.Status.Active() && !t.Owner.IsZero() }
 
-// ErasedSince reports whether the user of a claim was erased after its creation. The user's ID can belong
-// to another person since then.
+// ErasedSince reports whether the user of a claim was erased after its creation.
 func (s *Claims) ErasedSince(ctx context.Context, first *Task) (erased bool, err error) {
 	err = s.Tasks.view(ctx, func(view *fsm.View) error {
 		u, err := view.User(0, first.Principal)

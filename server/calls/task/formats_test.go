@@ -24,7 +24,7 @@ func checkGolden[T any](f *testing.F, value *T, golden string) []byte {
 }
 
 func FuzzStoredTask(f *testing.F) {
-	f.Add(checkGolden(f, &Request{Params: []byte("{}"), Partial: true, Session: "S", Holder: Holder{"c", true}}, "01a401427b7d02f503615304a201616302f5"))
+	f.Add(checkGolden(f, &Request{Params: []byte("{}"), Partial: true, Session: "S", Client: Client{"c", true}}, "01a401427b7d02f503615304a201616302f5"))
 	f.Add(checkGolden(f, &Request{Params: []byte("{}"), Partial: true, Abridged: []string{"a"}, Creators: []record.Principal{{Issuer: "i", Subject: "s"}}}, "01a401427b7d02f5058161610681a2016169026173"))
 	f.Add(checkGolden(f, &State{
 		Message: "m", Asked: 1, Inputs: []Input{{"input-1", "roots/list", []byte("{}"), []byte("{}")}},

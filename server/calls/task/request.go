@@ -19,7 +19,7 @@ type Request struct {
 	Params  []byte `cbor:"1,keyasint"`           // of tools/call, in the client's names
 	Partial bool   `cbor:"2,keyasint,omitempty"` // Params is abridged, because it exceeds MaxParams
 	Session string `cbor:"3,keyasint,omitempty"` // the client's session ID; "" for a modern client
-	Holder  Holder `cbor:"4,keyasint,omitzero"`
+	Client  Client `cbor:"4,keyasint,omitzero"`
 
 	Abridged []string           `cbor:"5,keyasint,omitempty"` // see Unknown
 	Creators []record.Principal `cbor:"6,keyasint,omitempty"` // of the API token; a block of any of them ends the task
@@ -27,6 +27,8 @@ type Request struct {
 	ID string `cbor:"7,keyasint,omitempty"` // the request ID, which identifies the call in the audit log
 
 	Sender record.ID `cbor:"8,keyasint,omitzero"` // of a claim, see Call.Sender; otherwise a hash of the client's own process
+
+	Holder record.Holder `cbor:"9,keyasint,omitzero"` // see exchange.Caller.StoredHolder
 }
 
 // NewRequest returns the Request for a tool call. Arguments that are too large are abridged instead of
@@ -35,13 +37,30 @@ func NewRequest(params []byte, session string, by *exchange.Caller) Request {
 	for _, name := range []string{"task", "requestState", "inputResponses"} {
 		params = mcp.WithoutField(params, name)
 	}
-	r := Request{Params: params, Partial: len(params) > MaxParams, Session: session, Holder: HolderOf(by), Creators: by.Creators}
+	r := requestBy(by)
+	r.Params = params
+	r.Partial = len(params) > MaxParams
+	r.Session = session
 	if r.Partial {
-		if r.Params, r.Abridged = Abridge(params, MaxParams); r.Abridged == nil {
+		r.Params, r.Abridged = Abridge(params, MaxParams)
+		if r.Abridged == nil {
 			r.Abridged = []string{""} // only other members were large; an empty list would mean all arguments
 		}
 	}
 	return r
+}
+
+// requestBy returns a Request with the fields that identify its caller.
+func requestBy(c *exchange.Caller) Request {
+	return Request{Client: ClientOf(c), Creators: c.Creators, Holder: c.StoredHolder()}
+}
+
+// Holding returns the holding of the caller, as far as r has it.
+func (r *Request) Holding() record.Holding {
+	if r.Holder.IsZero() && r.Client.Delegated && len(r.Creators) > 0 {
+		return record.Holding{Holder: record.ImpliedDelegate(r.Creators), SharesUntil: record.SharesOldHomes}
+	}
+	return record.Holding{Holder: r.Holder}
 }
 
 // Unknown returns the names of the arguments that r does not have in full; see condition.Request.
@@ -127,23 +146,23 @@ func abridgeObject(object []byte, limit, depth int) []byte {
 	return append(out, '}')
 }
 
-// A Holder distinguishes the callers of one principal that must not share a call. Taints and approvals
+// A Client distinguishes the callers of one holder that must not share a call. Taints and approvals
 // belong to one OAuth client, and a delegated token must not see results from the user's own accounts.
-type Holder struct {
-	Client    string `cbor:"1,keyasint,omitempty"` // if the token names it
+type Client struct {
+	ID        string `cbor:"1,keyasint,omitempty"` // if the token names it
 	Delegated bool   `cbor:"2,keyasint,omitempty"`
 }
 
-// HolderOf returns the Holder that c is.
-func HolderOf(c *exchange.Caller) Holder {
+// ClientOf returns the Client that c is.
+func ClientOf(c *exchange.Caller) Client {
 	if c.SelfReported {
-		return Holder{Delegated: c.Delegated}
+		return Client{Delegated: c.Delegated}
 	}
-	return Holder{c.ClientID, c.Delegated}
+	return Client{c.ClientID, c.Delegated}
 }
 
-// HeldBy reports whether c, a caller of the task's user, is allowed to use the task. Delegated tokens
-// must also have the same creators. Those are not stored before cluster version 4.
-func (r *Request) HeldBy(c *exchange.Caller) bool {
-	return r.Holder == HolderOf(c) && (!c.Delegated || r.Creators == nil || slices.Equal(r.Creators, c.Creators))
+// HeldBy reports whether c is allowed to use the task.
+func (t *Task) HeldBy(c *exchange.Caller) bool {
+	creator := record.Party{Principal: t.Principal, Creators: t.Request.Creators}
+	return t.Request.Client == ClientOf(c) && c.Holds(creator, t.Request.Holder, t.Created)
 }

@@ -143,8 +143,7 @@ func newID() (id record.TaskID) {
 }
 
 // Get returns a task. It reflects every earlier change, unless no leader responds. The error is
-// fault.NotFound only if the leader has confirmed that the task does not exist, or if the ID of its user
-// was released.
+// fault.NotFound only if the leader has confirmed that the task does not exist.
 func (t *Tasks) Get(ctx context.Context, id record.TaskID) (*Task, error) {
 	local, err := t.load(ctx, id, raftnode.ReadOptions{Mode: raftnode.Any})
 	wait := confirmWait
@@ -154,31 +153,21 @@ func (t *Tasks) Get(ctx context.Context, id record.TaskID) (*Task, error) {
 	case err != nil:
 		return nil, err
 	case !local.Status.Active():
-		return local, t.checkSameUser(ctx, local)
+		return local, nil
 	}
 	confirming, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	current, err := t.load(confirming, id, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	switch {
 	case err == nil:
-		return current, t.checkSameUser(ctx, current)
+		return current, nil
 	case fault.Of(err) == fault.NotFound:
 		return nil, err
 	case local != nil:
-		return local, t.checkSameUser(ctx, local)
+		return local, nil
 	default:
 		return nil, fault.New(fault.Unavailable, "cannot look up the task: %v", err).WithHint("try again, or try another node").After(time.Second)
 	}
-}
-
-// checkSameUser returns fault.NotFound if another person can now have the ID of the task's user.
-func (t *Tasks) checkSameUser(ctx context.Context, task *Task) error {
-	return t.view(ctx, func(view *fsm.View) error {
-		if view.PredatesUser(0, task.Principal, task.Created) {
-			return fault.New(fault.NotFound, "task %v not found", task.ID)
-		}
-		return nil
-	})
 }
 
 func (t *Tasks) load(ctx context.Context, id record.TaskID, o raftnode.ReadOptions) (*Task, error) {

@@ -572,7 +572,9 @@ func (a *Auth) verifyAPIToken(view *fsm.View, name, secret string) (grant, error
 			return grant{proof: proof{caller.Principal, callcause.TokenExpired}}, fault.New(fault.Unauthenticated, "the API token %s expired at %s", name, caller.Expires.Format(time.RFC3339))
 		}
 	}
-	return grant{caller: caller, token: name, issued: issuance{at: t.Created, token: name, tokenHash: string(t.Hash)}}, nil
+	g := grant{caller: caller, token: name, issued: issuance{at: t.Created, token: name, tokenHash: string(t.Hash)}}
+	awaitHolders(view, &g)
+	return g, nil
 }
 
 func (a *Auth) checkJWT(ctx context.Context, token string) (grant, error) {

@@ -28,6 +28,7 @@ func (b Binder) BindUser(view *fsm.View, u *record.User, c *exchange.Caller) err
 
 // bind is BindUser with a result of groupsToStore. The restrictions of all groups in stored apply to c.
 func (b Binder) bind(view *fsm.View, u *record.User, c *exchange.Caller, stored []string) error {
+	bindHolder(u, c)
 	bindGroups(c)
 	listed, err := b.bindDirectory(view, c)
 	err = cmp.Or(err, bindAddresses(view, u, c))

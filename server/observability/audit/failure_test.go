@@ -46,7 +46,7 @@ func TestRoutineFailuresAreFoundOnlyByID(t *testing.T) {
 			t.Errorf("a search for %s finds %v", id, got)
 		}
 	}
-	if own, err := b.readers["n3"].CallsOf(t.Context(), view, caller); err != nil || len(own.Calls) > 0 {
+	if own, err := b.readers["n3"].CallsOf(t.Context(), view, caller, 0); err != nil || len(own.Calls) > 0 {
 		t.Errorf("the user sees %+v, %v", own.Calls, err)
 	}
 }

@@ -49,10 +49,10 @@ type OwnCalls struct {
 var errSearchesRunning = fault.New(fault.Overloaded, "cannot search your calls: other searches are running").
 	WithHint("try again in a few seconds").After(time.Second)
 
-// CallsOf returns the latest 50 calls of a user in the last 24 hours. A denied name looks unknown,
-// as it did to the client. The error is fault.Overloaded if this user, or two other users, are already
+// CallsOf returns the latest 50 calls of a user in the last 24 hours, and after heldSince. A denied
+// name looks unknown, as it did to the client. The error is fault.Overloaded if this user, or two other users, are already
 // searching.
-func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (own OwnCalls, err error) {
+func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Principal, heldSince record.LogTime) (own OwnCalls, err error) {
 	if _, running := r.searchingUsers.LoadOrStore(user, nil); running {
 		return own, errSearchesRunning
 	}
@@ -62,10 +62,6 @@ func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Princi
 		defer func() { <-r.ownSearches }()
 	default:
 		return own, errSearchesRunning
-	}
-	heldSince, err := view.HeldSince(0, user)
-	if err != nil {
-		return own, err
 	}
 	since := max(record.LogTimeAt(time.Now().Add(-ownCallsAge)), view.Date(heldSince))
 	filter := Filter{Users: []string{UserOf(user)}, Since: since.Time().UnixMicro()}

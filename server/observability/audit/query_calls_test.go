@@ -99,14 +99,14 @@ func TestOwnCallsDoNotRevealDeniedNames(t *testing.T) {
 		callEvent(now, "r", auditstore.Details{Outcome: "refused", Cause: callcause.Denied, Denial: "role"}),
 		callEvent(now, "r", auditstore.Details{Outcome: "refused", Cause: callcause.Denied, Denial: "rate_limit", Rule: "few", ErrorText: "private"}))
 	r, view := b.readers["n1"], viewOf(t, b.replica)
-	own, err := r.CallsOf(t.Context(), view, caller)
+	own, err := r.CallsOf(t.Context(), view, caller, 0)
 	if err != nil || len(own.Calls) != 3 || own.Calls[1] != own.Calls[2] || own.Calls[1].Kind != "tool" || strings.Contains(fmt.Sprint(own), "private") {
 		t.Errorf("got %+v, %v", own, err)
 	}
 	for range maxOwnSearches {
 		r.ownSearches <- struct{}{}
 	}
-	if _, err := r.CallsOf(t.Context(), view, caller); fault.Of(err) != fault.Overloaded {
+	if _, err := r.CallsOf(t.Context(), view, caller, 0); fault.Of(err) != fault.Overloaded {
 		t.Errorf("a third search returned %v", err)
 	}
 }
@@ -137,7 +137,7 @@ func TestOwnCallsOmitTheFormerHolderOfAnID(t *testing.T) {
 	former, next := callEvent(time.Now().Add(-time.Hour), "former", ok), callEvent(time.Now(), "next", ok)
 	former.User, next.User = UserOf(user), UserOf(user)
 	b.write(t, "n1", nil, former, next)
-	own, err := b.readers["n1"].CallsOf(t.Context(), viewOf(t, b.replica), user)
+	own, err := b.readers["n1"].CallsOf(t.Context(), viewOf(t, b.replica), user, 0)
 	if err != nil || len(own.Calls) != 1 || own.Calls[0].RequestID != "next" {
 		t.Errorf("got %+v, %v", own, err)
 	}
@@ -156,7 +156,7 @@ func TestAUserHoldsOneSearchSlot(t *testing.T) {
 		return nil
 	}
 	search := func(user record.Principal, want error) {
-		if _, err := r.CallsOf(t.Context(), view, user); !errors.Is(err, want) {
+		if _, err := r.CallsOf(t.Context(), view, user, 0); !errors.Is(err, want) {
 			t.Errorf("%v: got %v, want %v", user, err, want)
 		}
 	}

@@ -44,14 +44,17 @@ type Call struct {
 	Bound    bool              // only the instance that began the call can receive the request
 
 	Requested bool // set by Claim if it has requested an approval, which can be decided before Claim returns
-
-	byCreators bool // the binding covers the creators of a delegated token
 }
 
-// mayUse reports whether c is allowed to use an approval of its user. A delegated token can be held by the
-// approver, so it is limited to the requests of tokens with the same creators.
+// IsOwn reports whether c, or a delegate of its user, has requested a.
+func IsOwn(c *exchange.Caller, a *record.Approval) bool {
+	return c.IsUserOf(a.Requester.Principal, a.Holder, a.Created)
+}
+
+// mayUse reports whether c is allowed to use an approval. A delegated token can be held by the approver, so
+// it is limited to the requests of its own holder.
 func (c *Call) mayUse(a *record.Approval) bool {
-	return !c.Caller.Delegated || slices.Equal(a.Requester.Creators, c.Caller.Creators)
+	return c.Caller.Holds(a.Requester, a.Holder, a.Created)
 }
 
 // A Requirement is a guardrail that requires the approval.
@@ -151,7 +154,7 @@ func (a *Approvals) claim(ctx context.Context, c *Call) (*Grant, error) {
 		case !answers:
 			err = a.request(ctx, c, arguments)
 			c.Requested = c.Requested || err == nil
-		case latest.State.Active() && (latest.ofFormerHolder || slices.ContainsFunc(latest.Decisions, a.byBlocked)):
+		case latest.State.Active() && (!c.mayUse(&latest.Approval) || slices.ContainsFunc(latest.Decisions, a.byBlocked)):
 			_, err = a.node.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &fsm.PurgeApprovals{Cancel: []record.ApprovalID{latest.ID}}})
 		case latest.State != record.ApprovalApproved:
 			return nil, latest
@@ -182,26 +185,25 @@ func (a *Approvals) byBlocked(d record.Decision) bool {
 func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, afterCommand bool) (h *Held, answers bool, err error) {
 	h = new(Held)
 	err = a.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {
-		c.byCreators = false // for the approvals that releases before 0.4 stored
-		bindings := a.keys.MACs(bindingPurpose, c.identity(arguments)...)
-		if c.byCreators = c.Caller.Delegated; c.byCreators {
-			bindings = append(bindings, a.keys.MACs(bindingPurpose, c.identity(arguments)...)...)
-		}
-		for _, binding := range bindings {
-			switch stored, err := view.ApprovalWith(0, record.ID(binding)); {
-			case fault.Of(err) == fault.NotFound:
-			case err != nil:
+		for _, binding := range a.keys.MACs(bindingPurpose, c.identity(arguments)...) {
+			stored, err := view.ApprovalWith(0, record.ID(binding))
+			if fault.Of(err) == fault.NotFound {
+				continue
+			}
+			if err != nil {
 				return err
-			case stored.ID > h.ID && c.mayUse(&stored):
-				h.Approval, h.url = stored, a.confirmationLink(&stored)
+			}
+			if stored.ID > h.ID {
+				h.Approval = stored
+				h.url = a.confirmationLink(&stored)
 			}
 		}
 		now := TimeIn(view, a.node.Now())
 		if afterCommand {
 			now = view.Meta().LogTime
 		}
-		if answers = h.Answers(view.Meta().Timeline, now); answers {
-			h.ofFormerHolder = view.PredatesUser(0, c.Caller.Principal, h.Created)
+		answers = h.Answers(view.Meta().Timeline, now)
+		if answers {
 			h.Arguments, err = a.Arguments(view, h.ID)
 		}
 		return err
@@ -229,11 +231,14 @@ func (c *Call) identity(arguments []byte) [][]byte {
 	if c.Process != "" {
 		parts = append(parts, []byte("process"), []byte(c.Process))
 	}
-	if c.byCreators {
+	if c.Caller.Delegated {
 		parts = append(parts, []byte("creators"))
-		for _, creator := range c.Caller.Creators {
-			parts = append(parts, []byte(creator.Issuer), []byte(creator.Subject))
-		}
+	}
+	for _, creator := range c.Caller.KeyCreators() {
+		parts = append(parts, []byte(creator.Issuer), []byte(creator.Subject))
+	}
+	if holder := c.Caller.StoredHolder(); !holder.IsZero() {
+		parts = append(parts, []byte(holder.Suffix()))
 	}
 	return parts
 }
@@ -258,7 +263,7 @@ func (a *Approvals) request(ctx context.Context, c *Call, arguments []byte) erro
 	if err != nil {
 		return err
 	}
-	r := record.Approval{Binding: binding, Requester: PartyOf(c.Caller), Client: c.Client, Server: c.Server, Tool: c.Tool}
+	r := record.Approval{Binding: binding, Requester: PartyOf(c.Caller), Holder: c.Caller.StoredHolder(), Client: c.Client, Server: c.Server, Tool: c.Tool}
 	decideWithin, useWithin := record.MaxApprovalPeriod, record.MaxApprovalPeriod
 	for _, g := range c.Guardrails {
 		r.Guardrails, r.Announce = append(r.Guardrails, g.Name), r.Announce || g.Notifies()

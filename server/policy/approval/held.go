@@ -20,8 +20,6 @@ type Held struct {
 	Arguments []byte
 
 	url string // see confirmationLink
-
-	ofFormerHolder bool // an earlier holder of the caller's ID has requested it
 }
 
 // AwaitsRequester reports whether the requester has yet to confirm the call.

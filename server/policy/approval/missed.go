@@ -61,14 +61,15 @@ func (g *Grant) Interrupt() {
 	g.retainIfLate(mcp.Answer(g.Request.ID(), mcp.ToolError(text)), func([]byte) []string { return nil })
 }
 
-// ofFormerUser reports whether the approval can belong to an earlier holder of the caller's ID.
-func (a *Approvals) ofFormerUser(ctx context.Context, c *Call, id record.ApprovalID) (former bool, err error) {
+// ownsResult reports whether the result of an approved call belongs to the caller of c.
+func (a *Approvals) ownsResult(ctx context.Context, c *Call, id record.ApprovalID) (own bool, err error) {
 	err = a.read(ctx, raftnode.Any, func(view *fsm.View) error {
-		used, _ := view.Approval(0, id) // a missing approval predates every release
-		former = view.PredatesUser(0, c.Caller.Principal, used.Created)
+		// A purged approval counts as older than every holder. The key of the result covers the rest.
+		used, _ := view.Approval(0, id)
+		own = c.Caller.IsUserOf(c.Caller.Principal, c.Caller.Holding.Holder, used.Created)
 		return nil
 	})
-	return former, err
+	return own, err
 }
 
 // DropResult ensures that no other call receives the response. It is safe for concurrent use.
@@ -96,7 +97,7 @@ func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
 			lines := strings.Split(text, "\n") // see retainIfLate
 			text, sender, _ := strings.Cut(lines[0], " ")
 			id, _ := record.ParseApprovalID(text)
-			if former, err := a.ofFormerUser(ctx, c, id); former || err != nil {
+			if own, err := a.ownsResult(ctx, c, id); !own || err != nil {
 				return nil, err
 			}
 			if sender != c.Sender.String() {

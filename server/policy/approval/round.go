@@ -107,7 +107,7 @@ func (a *Approvals) claimRound(ctx context.Context, c *Call) (grant *Grant, err 
 
 // continues reports whether c is the call that h has approved.
 func (a *Approvals) continues(c *Call, h *Held) bool {
-	if h.Requester.Principal != c.Caller.Principal || h.Client != c.Client || h.Server != c.Server || h.Tool != c.Tool || !c.mayUse(&h.Approval) {
+	if h.Client != c.Client || h.Server != c.Server || h.Tool != c.Tool || !c.mayUse(&h.Approval) {
 		return false
 	}
 	arguments := argumentsOf(c.Request)

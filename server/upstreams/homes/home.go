@@ -58,8 +58,9 @@ type Home struct {
 	store     *Store
 	slot      string
 	id        record.FilesID
-	dir       string // "" if the process has no lasting home
-	keys      []key  // of the shared files, and of its user's
+	dir       string         // "" if the process has no lasting home
+	firstUsed record.LogTime // of dir
+	keys      []key          // of the shared files, and of its user's
 	protected confine.Protected
 
 	abandoned atomic.Bool // the files were moved or discarded
@@ -129,21 +130,40 @@ func (h *Home) create(ctx context.Context, u *record.Upstream) error {
 	if err != nil {
 		return err
 	}
-	inherited := m.Version != 0 && !h.id.Shared() && view.PredatesUser(0, h.id.User, m.Created)
+	inherited, err := h.isInherited(view, &m)
+	if err != nil {
+		return err
+	}
 	if inherited && hasFiles(h.dir) {
 		return fault.New(fault.Unavailable, "upstream %q: the files on node %s belong to an earlier holder of this user's ID", u.Alias, h.store.c.Self).
 			WithHint("an administrator can run: mcpraft upstreams files %s --user USER, with --discard, or with --to %s to pass them on", u.Alias, h.store.c.Self)
 	}
 	if m.Version == 0 || inherited {
-		m.User, m.Created = h.id.User, view.Meta().LogTime
+		m.User = h.id.User
+		m.Holder = h.id.Holder
+		m.Created = view.Meta().LogTime
+		if !h.id.Shared() && view.Meta().ClusterVersion >= fsm.HoldersSince {
+			m.FirstUsed = m.Created
+		}
 		if err := m.write(h.dir); err != nil {
 			return err
 		}
 	}
+	h.firstUsed = m.FirstUsed
 	if h.id.Shared() && !exists(h.dir) && !usesCommandHome(view, u.Command) {
 		_ = os.Rename(filepath.Join(h.store.c.Dir, "home", u.Command), h.dir) // its home before it kept files, if any
 	}
 	return durable.MkdirAll(durable.OS, h.dir, 0o700)
+}
+
+// isInherited reports whether a home from before cluster version 9 is that of an earlier holder of its user's ID.
+// Such a home has no holder in its name.
+func (h *Home) isInherited(view *fsm.View, m *marker) (bool, error) {
+	if m.Version != markerVersion || h.id.Shared() {
+		return false, nil
+	}
+	since, err := view.HeldSince(0, h.id.User)
+	return m.Created < since, err
 }
 
 // usesCommandHome reports whether any upstream can still run in the home that belongs to a command.
@@ -240,13 +260,16 @@ func (h *Home) check(ctx context.Context) error {
 	together := isNew && slices.ContainsFunc(h.paths, (*namedPath).isAwaited)
 	shared := h.store.Shared(h.id.Alias)
 	lacks := func(path string) bool { return !slices.Contains(shared.Paths, path) }
-	if together && shared.Node == "" || h.found.Written && !shared.Written || len(shared.Paths) < record.MaxFilePaths && slices.ContainsFunc(h.found.Paths, lacks) {
+	needsNode := together && shared.Node == ""
+	firstWrite := h.found.Written && !shared.Written
+	newPath := len(shared.Paths) < record.MaxFilePaths && slices.ContainsFunc(h.found.Paths, lacks)
+	if needsNode || firstWrite || newPath {
 		if err := h.store.bindPaths(ctx, h.found); err != nil {
 			return err
 		}
 	}
 	if isNew {
-		_, err = h.store.propose(ctx, &fsm.BindFiles{Files: record.Files{ID: h.id, Node: h.store.c.Self, Home: true}})
+		_, err = h.store.propose(ctx, &fsm.BindFiles{Files: record.Files{ID: h.id, Node: h.store.c.Self, Home: true, FirstUsed: h.firstUsed}})
 	}
 	return err
 }

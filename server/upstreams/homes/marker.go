@@ -18,7 +18,11 @@ const (
 	movedSuffix  = ".moved"
 )
 
-const markerVersion = 1
+// Versions of a marker. A node writes the lowest version that has the marker's fields.
+const (
+	markerVersion       = 1
+	holderMarkerVersion = 2
+)
 
 // A marker describes the files of one owner on this node. The zero value stands for a missing marker.
 type marker struct {
@@ -27,6 +31,9 @@ type marker struct {
 	Created record.LogTime   `json:"created"`
 	Paths   []string         `json:"paths,omitempty"` // that the server needs
 	Written bool             `json:"written,omitempty"`
+
+	Holder    record.Holder  `json:"holder,omitzero"`
+	FirstUsed record.LogTime `json:"first_used,omitempty"` // see record.Files
 }
 
 // readMarker reads the marker of the given home.
@@ -44,15 +51,22 @@ func readMarker(home string) (marker, error) {
 	return m, nil
 }
 
-func parseMarker(data []byte) (m marker, err error) {
-	if err = json.Unmarshal(data, &m); err == nil && m.Version != markerVersion {
-		err = fmt.Errorf("it has version %d, but this binary supports %d", m.Version, markerVersion)
+func parseMarker(data []byte) (marker, error) {
+	var m marker
+	if err := json.Unmarshal(data, &m); err != nil {
+		return m, err
 	}
-	return m, err
+	if m.Version != markerVersion && m.Version != holderMarkerVersion {
+		return m, fmt.Errorf("it has version %d, but this binary supports up to %d", m.Version, holderMarkerVersion)
+	}
+	return m, nil
 }
 
 func (m marker) write(home string) error {
 	m.Version = markerVersion
+	if !m.Holder.IsZero() || m.FirstUsed != 0 {
+		m.Version = holderMarkerVersion
+	}
 	data, _ := json.Marshal(m) // cannot fail
 	if err := durable.MkdirAll(durable.OS, filepath.Dir(home), 0o700); err != nil {
 		return err

@@ -97,9 +97,10 @@ func TestAFileThatACallCreatesBindsWhateverItsName(t *testing.T) {
 
 func FuzzMarker(f *testing.F) {
 	f.Add([]byte(`{"version":1,"user":{"issuer":"corp","subject":"ann"},"created":5,"paths":["/srv/a"],"written":true}`))
-	f.Add([]byte(`{"version":2}`))
+	f.Add([]byte(`{"version":2,"user":{"issuer":"corp","subject":"ann"},"created":5,"holder":{"term":3,"delegate":4},"first_used":5}`))
+	f.Add([]byte(`{"version":3}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if m, err := parseMarker(data); err == nil && m.Version != markerVersion {
+		if m, err := parseMarker(data); err == nil && m.Version != markerVersion && m.Version != holderMarkerVersion {
 			t.Errorf("accepted version %d", m.Version)
 		}
 	})

@@ -130,7 +130,7 @@ func (s *Store) accept(ctx context.Context, f *record.Files) error {
 			WithStep(fault.StepAddCommand).
 			WithHint("add it to upstreams.commands in that node's configuration")
 	}
-	m := marker{User: f.ID.User, Written: f.Written}
+	m := marker{User: f.ID.User, Holder: f.ID.Holder, FirstUsed: f.FirstUsed, Written: f.Written}
 	for _, p := range namedPaths(&c, true) {
 		if slices.ContainsFunc(f.Paths, func(path string) bool { return filepath.Base(path) == filepath.Base(p.path) }) {
 			m.Paths = append(m.Paths, p.path)

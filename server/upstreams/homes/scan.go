@@ -95,8 +95,9 @@ func (s *Store) candidates(ctx context.Context) (ids []record.FilesID, err error
 	}
 	for _, name := range markers {
 		m, problem := readMarker(filepath.Join(s.c.Dir, strings.TrimSuffix(name, markerSuffix)))
-		if err = errors.Join(err, problem); m.Version != 0 {
-			ids = append(ids, record.FilesID{Alias: filepath.Base(filepath.Dir(name)), User: m.User})
+		err = errors.Join(err, problem)
+		if m.Version != 0 {
+			ids = append(ids, record.FilesID{Alias: filepath.Base(filepath.Dir(name)), User: m.User, Holder: m.Holder})
 		}
 	}
 	for _, name := range caches {
@@ -158,7 +159,11 @@ func (s *Store) giveUp(id record.FilesID, m marker, moved bool) error {
 	}
 	home := s.path(id)
 	if moved && exists(home) {
-		m.User, m.Paths, m.Written = id.User, nil, false // an erasure must still find the copy
+		// An erasure must still find the copy.
+		m.User = id.User
+		m.Holder = id.Holder
+		m.Paths = nil
+		m.Written = false
 		return errors.Join(confine.RemoveAll(home+movedSuffix), os.Rename(home, home+movedSuffix), m.write(home))
 	}
 	if err := errors.Join(confine.RemoveAll(home), confine.RemoveAll(home+movedSuffix)); err != nil {
@@ -179,7 +184,7 @@ func (s *Store) announce(ctx context.Context, id record.FilesID, unused *[]recor
 	if err != nil || m.Version == 0 {
 		return err
 	}
-	found := record.Files{ID: id, Node: s.c.Self, Home: hasFiles(home)}
+	found := record.Files{ID: id, Node: s.c.Self, Home: hasFiles(home), FirstUsed: m.FirstUsed}
 	u, c := s.upstream(ctx, id.Alias)
 	for _, p := range namedPaths(&c, true) {
 		if slices.Contains(m.Paths, p.path) && exists(p.path) && len(found.Paths) < record.MaxFilePaths && f.Node != s.c.Self {

@@ -117,6 +117,11 @@ func (s *Store) binding(k key) (record.Files, error) {
 	return f, nil
 }
 
+// Binding returns the binding of the files id. Its Node is "" if there is none.
+func (s *Store) Binding(id record.FilesID) (record.Files, error) {
+	return s.binding(key{id.Alias, id.Owner()})
+}
+
 // Shared returns the binding of a whole upstream. Its Node is "" if there is none, or if it cannot be read.
 func (s *Store) Shared(alias string) record.Files {
 	f, _ := s.binding(key{alias, record.SharedFiles}) // Open and Begin report the error

@@ -62,7 +62,7 @@ func (w *world) commit(c fsm.Command) {
 
 func (w *world) open(s *Store, id record.FilesID) (*Home, error) {
 	c, _ := s.command(w.Context(), &notes)
-	return s.Open(w.Context(), &notes, record.HomeSlot(id.User, ""), &id, &c)
+	return s.Open(w.Context(), &notes, record.HomeSlot(id, ""), &id, &c)
 }
 
 // save starts a process that writes a file in its home.
@@ -107,11 +107,33 @@ func TestFirstFileBindsOnlyItsUser(t *testing.T) {
 	}
 }
 
+func TestAHomeIsAnnouncedAgainWithItsHolder(t *testing.T) {
+	w := newWorld(t)
+	delegate := ann
+	delegate.Holder.Delegate = 7
+	own := w.save(w.n1, ann)
+	other := w.save(w.n2, delegate)
+	other.Close(t.Context())
+	if own.id.Owner() == other.id.Owner() {
+		t.Fatal("two holders have one home")
+	}
+	before, err := w.n2.Binding(delegate)
+	w.check(err)
+
+	// A restore loses the binding, and the node's scan finds the home.
+	restored := newWorld(t, w.n1.c.Dir, w.n2.c.Dir)
+	restored.check(restored.n2.scan(t.Context()))
+	after, err := restored.n2.Binding(delegate)
+	if err != nil || after.Node != "n2" || after.FirstUsed == 0 || after.FirstUsed != before.FirstUsed {
+		t.Errorf("the binding is %+v, and was %+v: %v", after, before, err)
+	}
+}
+
 func TestABoundHomeIsReportedIfTheCommandWouldNotUseIt(t *testing.T) {
 	w := newWorld(t)
 	w.save(w.n1, ann).Close(t.Context())
 	unconfined := process.Command{Path: "notes", Sandbox: confine.Policy{Level: confine.Off}}
-	if _, err := w.n1.Open(t.Context(), &notes, record.HomeSlot(ann.User, ""), &ann, &unconfined); err == nil {
+	if _, err := w.n1.Open(t.Context(), &notes, record.HomeSlot(ann, ""), &ann, &unconfined); err == nil {
 		t.Error("the process starts without its files")
 	}
 }

@@ -107,9 +107,13 @@ func (u *Upstreams) findFor(alias string, c *Caller) (*upstream, error) {
 // serving returns root, or the upstream that derives from it for c.
 func serving(root *upstream, c *Caller) (*upstream, error) {
 	if c.Request != nil && c.Request.Process != "" {
-		if c.process = c.Request.Process; !root.inClients {
+		c.process = c.Request.Process
+		if !root.inClients {
 			return nil, errNotInClients(root.rec.Alias)
 		}
+	}
+	if err := root.resolveHolder(c); err != nil {
+		return nil, err
 	}
 	if !root.mayIdentify() {
 		return root, nil
@@ -118,7 +122,8 @@ func serving(root *upstream, c *Caller) (*upstream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.account = id.account; root.processes || id == (identity{}) {
+	c.account = id.account
+	if root.processes || id == (identity{}) {
 		return root, nil
 	}
 	up, err := root.derived(id)

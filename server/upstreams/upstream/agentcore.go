@@ -21,7 +21,7 @@ const headerRuntimeSession = "X-Amzn-Bedrock-Agentcore-Runtime-Session-Id"
 // a microVM. Callers can choose the ID, so every node derives the same one and stores nothing.
 func (up *upstream) addRuntimeSession(header http.Header, c *Caller) {
 	if up.agentCore && header[headerRuntimeSession] == nil {
-		id := up.ups.keys.MAC("runtime session", []byte(up.rec.Alias), []byte(c.Principal.Issuer), []byte(c.Principal.Subject))
+		id := up.ups.keys.MAC("runtime session", []byte(up.rec.Alias), []byte(c.Principal.Issuer), []byte(c.Principal.Subject+c.holder.Suffix()))
 		header[headerRuntimeSession] = []string{fmt.Sprintf("mcpraft-%x", id)} // at least 33 characters
 	}
 }

@@ -38,8 +38,8 @@ var ErrOtherAudience = errors.New("the upstream now groups its callers different
 func (u *Upstreams) Audience(alias string, c Caller) (Audience, Caller, error) {
 	up, err := u.findFor(alias, &c)
 	if _, needsLogin := exchange.LoginOf(err); needsLogin {
-		as := Caller{Principal: c.Principal, Request: &exchange.Request{Caller: exchange.Caller{Delegated: c.delegated()}}}
-		return Audience{user: c.Principal, waiting: true, delegated: c.delegated()}, as, nil
+		as := Caller{Principal: c.Principal, holder: c.holder, Request: &exchange.Request{Caller: exchange.Caller{Delegated: c.delegated()}}}
+		return Audience{key: sessionKey{holder: c.holder}, user: c.Principal, waiting: true, delegated: c.delegated()}, as, nil
 	}
 	if err != nil {
 		return Audience{}, c, err
@@ -65,20 +65,21 @@ func (up *upstream) audience(c *Caller) (Audience, Caller) {
 // audience, because an upstream of unknown era may have sessions.
 func (up *upstream) sessionAudience(c *Caller) (Audience, Caller) {
 	alone := Audience{key: sessionKey{mode: modePerSession, session: c.Session}}
-	as := Caller{Principal: c.Principal, Capabilities: c.Capabilities, Modern: true, account: c.account, process: c.process}
+	as := Caller{Principal: c.Principal, Capabilities: c.Capabilities, Modern: true, holder: c.holder, account: c.account, process: c.process}
 	e := up.era.Load()
 	if spoken := e.forCaller(c); !up.processes && spoken != nil && spoken.modern {
 		// The upstream sees the same credential for all callers, but a session mode in its record
 		// still separates them.
-		var of record.Principal
+		var k sessionKey
 		switch mode := up.rec.SessionMode; {
 		case mode == modePerSession && c.Session != "":
 			return alone, *c
 		case mode == modePerSession, mode == modePerPrincipal:
-			of = c.Principal
+			k.principal = c.Principal
+			k.holder = c.holder
 		}
 		as.Capabilities = nil
-		return Audience{key: sessionKey{principal: of}, stateless: true}, as
+		return Audience{key: k, stateless: true}, as
 	}
 	k, _ := up.keyFor(&as)
 	if c.Session != "" {

@@ -76,8 +76,9 @@ type Caller struct {
 	// connection of this node, where the messages of parallel calls share one stream.
 	Origin any
 
-	account Account // set by findFor; nil if none is needed
-	process string  // set by findFor; the ID of the client's own process, or ""
+	holder  record.Holder // set by findFor; see resolveHolder
+	account Account       // set by findFor; nil if none is needed
+	process string        // set by findFor; the ID of the client's own process, or ""
 
 	isolationID uint32       // if not 0, separates the caller from the session that it would share
 	replica     replicaID    // if not 0, no other replica is allowed to receive the request

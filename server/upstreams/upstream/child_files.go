@@ -56,7 +56,7 @@ func (up *upstream) openHome(ctx context.Context, k sessionKey, sl *stdio.Slot, 
 	}
 	var owner *record.FilesID
 	if k.mode == modeShared || up.rec.SessionMode == modePerPrincipal && k.principal != record.Catalog {
-		owner = &record.FilesID{Alias: up.rec.Alias, User: k.principal}
+		owner = &record.FilesID{Alias: up.rec.Alias, User: k.principal, Holder: k.holder}
 	}
 	home, err := up.ups.hosting.files.Open(ctx, &up.rec, k.childSlot(), owner, command)
 	return home, up.homeError(k, sl, err)

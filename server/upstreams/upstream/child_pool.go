@@ -31,9 +31,9 @@ func (up *upstream) childKey(c *Caller) sessionKey {
 	case up.rec.SessionMode == modePerSession && c.Session != "":
 		return sessionKey{mode: modePerSession, session: c.Session, principal: c.Principal, login: login}
 	case up.servesAllClients():
-		return sessionKey{mode: modePerPrincipal, principal: c.Principal, login: login, home: true}
+		return sessionKey{mode: modePerPrincipal, principal: c.Principal, holder: c.holder, login: login, home: true}
 	case up.rec.SessionMode == modePerSession, up.rec.SessionMode == modePerPrincipal:
-		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(up.processCapabilities(c)), login: login}
+		return sessionKey{mode: modePerPrincipal, principal: c.Principal, holder: c.holder, capabilities: capabilitiesDigest(up.processCapabilities(c)), login: login}
 	}
 	k := sessionKey{mode: modeShared}
 	if n := up.maxChildren(); n > 1 { // a caller always gets the same process, through any node
@@ -115,11 +115,11 @@ func (k sessionKey) childSlot() string {
 	owner := func() string { return "-" + record.OwnerOf(k.principal) }
 	switch {
 	case k.home:
-		return record.HomeSlot(k.principal, strings.TrimPrefix(strconv.FormatUint(k.login, 10), "0"))
+		return record.HomeSlot(record.FilesID{User: k.principal, Holder: k.holder}, strings.TrimPrefix(strconv.FormatUint(k.login, 10), "0"))
 	case k.mode == modePerSession:
 		return sessionSlotPrefix + digest(k.session) + owner()
 	case k.mode == modePerPrincipal:
-		return "p" + digest(k.principal.Issuer, k.principal.Subject, string(k.capabilities[:])) + owner()
+		return "p" + digest(k.principal.Issuer, k.principal.Subject+k.holder.Suffix(), string(k.capabilities[:])) + owner()
 	default:
 		return strconv.FormatUint(uint64(k.slot), 10)
 	}

@@ -415,7 +415,7 @@ func (s *sessions) Attach(session string, now record.Attachment, lost []string) 
 	return s.attach(session, now, lost)
 }
 
-func (s *sessions) Common(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (string, *record.Attachment, error) {
+func (s *sessions) Common(ctx context.Context, caller, principal record.Principal, _ record.Holder, alias string, capabilities []byte) (string, *record.Attachment, error) {
 	if s.common == nil {
 		return "", nil, nil
 	}
@@ -424,8 +424,8 @@ func (s *sessions) Common(ctx context.Context, caller, principal record.Principa
 
 func (*sessions) OtherNodes() []string { return nil }
 
-func (s *sessions) FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment {
-	_, held, _ := s.Common(ctx, principal, principal, alias, capabilities)
+func (s *sessions) FindCommon(ctx context.Context, principal record.Principal, holder record.Holder, alias string, capabilities []byte) *record.Attachment {
+	_, held, _ := s.Common(ctx, principal, principal, holder, alias, capabilities)
 	return held
 }
 

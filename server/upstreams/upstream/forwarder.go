@@ -306,7 +306,7 @@ func (r *forwarder) serveServerRequest(ctx context.Context, from peer.From, q *p
 
 func (c *Caller) toWire(up *upstream) peerproto.Caller {
 	return peerproto.Caller{
-		Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, Tasks: c.Tasks, NoInput: c.NoInput, ClientInfo: c.ClientInfo,
+		Principal: c.Principal, Holder: c.holder, Session: c.Session, Capabilities: c.Capabilities, Tasks: c.Tasks, NoInput: c.NoInput, ClientInfo: c.ClientInfo,
 		Attachment: c.Attachment, Version: string(c.Version), Modern: c.Modern, LogLevel: c.LogLevel,
 		Sender: up.senderToWire(c), NewCall: c.NewCall, AtMostOnce: c.AtMostOnce, Instance: c.Instance,
 	}
@@ -314,7 +314,7 @@ func (c *Caller) toWire(up *upstream) peerproto.Caller {
 
 func callerFromWire(w *peerproto.Caller) *Caller {
 	return &Caller{
-		Principal: w.Principal, Session: w.Session, Capabilities: w.Capabilities, Tasks: w.Tasks, NoInput: w.NoInput, ClientInfo: w.ClientInfo,
+		Principal: w.Principal, holder: w.Holder, Session: w.Session, Capabilities: w.Capabilities, Tasks: w.Tasks, NoInput: w.NoInput, ClientInfo: w.ClientInfo,
 		Attachment: w.Attachment, Version: mcp.Version(w.Version), Modern: w.Modern, LogLevel: w.LogLevel,
 		Request: senderFromWire(w.Principal, w.Sender), NewCall: w.NewCall, AtMostOnce: w.AtMostOnce, Instance: w.Instance,
 	}

@@ -17,13 +17,13 @@ type Sessions interface {
 
 	// Common returns the gateway session that represents the callers who share an upstream session,
 	// and its upstream state, so that every node uses the same upstream session. The group is
-	// principal's sessions, or all callers for the zero principal. Common creates the session on
-	// behalf of caller if needed. If it returns "" or an error, this node opens a local upstream
-	// session.
-	Common(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (session string, held *record.Attachment, err error)
+	// the sessions of one holder of principal, or all callers for the zero principal. Common creates
+	// the session on behalf of caller if needed. If it returns "" or an error, this node opens a local
+	// upstream session.
+	Common(ctx context.Context, caller, principal record.Principal, holder record.Holder, alias string, capabilities []byte) (session string, held *record.Attachment, err error)
 
 	// FindCommon is like Common, but creates no session. It returns the upstream state, or nil.
-	FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment
+	FindCommon(ctx context.Context, principal record.Principal, holder record.Holder, alias string, capabilities []byte) *record.Attachment
 
 	// Subscribed returns the upstream's resources that a session currently subscribes to, through
 	// any node. ok is false if that cannot be determined.
@@ -41,11 +41,11 @@ type Sessions interface {
 type NoSessions struct{}
 
 func (NoSessions) Attach(string, record.Attachment, []string) *record.Attachment { return nil }
-func (NoSessions) Common(context.Context, record.Principal, record.Principal, string, []byte) (string, *record.Attachment, error) {
+func (NoSessions) Common(context.Context, record.Principal, record.Principal, record.Holder, string, []byte) (string, *record.Attachment, error) {
 	return "", nil, nil
 }
 
-func (NoSessions) FindCommon(context.Context, record.Principal, string, []byte) *record.Attachment {
+func (NoSessions) FindCommon(context.Context, record.Principal, record.Holder, string, []byte) *record.Attachment {
 	return nil
 }
 func (NoSessions) Subscribed(string, string) ([]string, bool)           { return nil, false }

@@ -27,7 +27,7 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 		// Another node opened this session, so its initialize result is not known here. Open a new
 		// session.
 		p.session.markLost(ctx, st)
-		if st, err = p.session.ensureOpen(ctx, &Caller{Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo, Version: c.Version, Request: c.Request, account: c.account}, false); err != nil {
+		if st, err = p.session.ensureOpen(ctx, &Caller{Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo, Version: c.Version, Request: c.Request, holder: c.holder, account: c.account}, false); err != nil {
 			return Opened{}, err
 		}
 	}

@@ -46,7 +46,7 @@ func (up *upstream) detectCommonSession(ctx context.Context, c *Caller) {
 	}
 	unknown := func(m member) bool { return !m.replica.noSessions.Load() && !m.failing() }
 	if slices.ContainsFunc(up.balancer.current.Load().members, unknown) {
-		up.observeSession(up.ups.sessions.FindCommon(ctx, c.Principal, up.rec.Alias, SharedCapabilities(c.Capabilities)))
+		up.observeSession(up.ups.sessions.FindCommon(ctx, c.Principal, c.holder, up.rec.Alias, SharedCapabilities(c.Capabilities)))
 	}
 }
 

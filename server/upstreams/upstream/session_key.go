@@ -24,6 +24,7 @@ const (
 type sessionKey struct {
 	mode         string
 	principal    record.Principal // for per_principal; for a process, also for per_session
+	holder       record.Holder    // of principal, for per_principal
 	session      string           // gateway session ID, for per_session
 	capabilities [32]byte         // unused for per_session, which has one client
 	modern       bool             // for TCP and WebSocket, where each era has separate connections
@@ -66,7 +67,7 @@ func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
 	case modePerSession:
 		return sessionKey{mode: mode, session: c.Session}, true
 	case modePerPrincipal:
-		return sessionKey{mode: mode, principal: c.Principal, capabilities: capabilitiesDigest(SharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
+		return sessionKey{mode: mode, principal: c.Principal, holder: c.holder, capabilities: capabilitiesDigest(SharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
 	default:
 		e := up.era.Load()
 		modern := c.Modern && up.piped() && (!up.oneSession() || e == nil || e.modern)
@@ -124,7 +125,7 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 		return c, k, nil
 	}
 	declared := up.commonCapabilities(ctx, c, k)
-	session, held, err := up.ups.sessions.Common(ctx, c.Principal, k.principal, up.rec.Alias, k.groupCapabilities(declared))
+	session, held, err := up.ups.sessions.Common(ctx, c.Principal, k.principal, k.holder, up.rec.Alias, k.groupCapabilities(declared))
 	switch {
 	case err == nil && session == "":
 		return c, k, nil
@@ -141,7 +142,7 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 		up.warnLimited("cannot share an upstream session with other nodes", "error", err)
 		return c.localSession(k)
 	}
-	stands := &Caller{Principal: c.Principal, Session: session, Attachment: held, Capabilities: declared, LogLevel: c.LogLevel, Request: c.Request, replica: c.replica}
+	stands := &Caller{Principal: c.Principal, Session: session, Attachment: held, Capabilities: declared, LogLevel: c.LogLevel, Request: c.Request, holder: c.holder, replica: c.replica}
 	return stands, sessionKey{mode: modePerSession, session: session, replica: k.replica}, nil
 }
 

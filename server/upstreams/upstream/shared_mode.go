@@ -33,7 +33,7 @@ func (up *upstream) declaredFor(c *Caller) []byte {
 func (up *upstream) commonCapabilities(ctx context.Context, c *Caller, k sessionKey) []byte {
 	if up.oneSession() && c.Principal != record.Catalog {
 		own := SharedCapabilities(c.Capabilities)
-		if up.ups.sessions.FindCommon(ctx, k.principal, up.rec.Alias, k.groupCapabilities(own)) != nil {
+		if up.ups.sessions.FindCommon(ctx, k.principal, k.holder, up.rec.Alias, k.groupCapabilities(own)) != nil {
 			return own
 		}
 	}

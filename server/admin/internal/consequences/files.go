@@ -33,7 +33,7 @@ func (c *comparison) strandedFiles() error {
 			owners.count++
 		default:
 			item := c.userItem(files.ID.User, "the files that all users share")
-			item.Bytes = sizes[adminapi.FilesOf(&files).User]
+			item.Bytes = sizes[adminapi.FilesOf(&files).ID]
 			owners.add(item)
 		}
 	}
@@ -41,7 +41,7 @@ func (c *comparison) strandedFiles() error {
 	return nil
 }
 
-// fileSizes asks the nodes for the sizes of the first files of an upstream. The keys are as in Files.User.
+// fileSizes asks the nodes for the sizes of the first files of an upstream. The keys are as in Files.ID.
 func (c *comparison) fileSizes(alias string) (map[string]*int64, error) {
 	request := &adminapi.FilesRequest{Alias: alias, Limit: adminapi.MaxAffectedItems}
 	result, _, err := c.Routes[adminapi.OpFiles.String()].Do(c.Ctx, c.Call, request)
@@ -51,7 +51,7 @@ func (c *comparison) fileSizes(alias string) (map[string]*int64, error) {
 	sizes := make(map[string]*int64)
 	for _, files := range result.(adminapi.Page[adminapi.Files]).Items {
 		if files.State != adminapi.FilesUnused {
-			sizes[files.User] = files.Bytes
+			sizes[files.ID] = files.Bytes
 		}
 	}
 	return sizes, nil

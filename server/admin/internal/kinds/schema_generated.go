@@ -116,6 +116,7 @@ var fieldHelp = map[string]string{
 	"adminapi.SessionSettings.Backend":           "Whether new sessions are stored in one node's memory, on one node's disk, or on all nodes (the default).",
 	"adminapi.TokenDocument.Hash":                "The hash that mcpraft token create --offline prints.",
 	"adminapi.TokenDocument.KeepSecret":          "Use the secret that the cluster already stores.",
+	"adminapi.TokenDocument.HandOver":            "Let a new hash reach the existing files of the token's user.",
 	"adminapi.TokenDocument.Expires":             "At most 366 days from now.",
 	"adminapi.TokenDocument.User":                "The identity of the token's holder; empty means a user with the token's name.",
 	"adminapi.TokenDocument.ClientID":            "The client that access rules and rate limits see.",

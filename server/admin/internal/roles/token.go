@@ -83,7 +83,7 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	if err != nil {
 		return none, info, err
 	}
-	caveat, err := h.tieToUser(ctx, c, &token)
+	caveat, err := h.tieToUser(ctx, c, &token, r.HandOver)
 	if err != nil {
 		return none, info, err
 	}
@@ -91,18 +91,24 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	if err != nil {
 		return none, info, operation.InvalidName(err)
 	}
-	token.Hash, token.KeyID, token.Expires = secret.Hash, secret.KeyID, record.LogTimeAt(c.Now()).Add(ttl.Duration())
+	token.Hash = secret.Hash
+	token.KeyID = secret.KeyID
+	token.Expires = record.LogTimeAt(c.Now()).Add(ttl.Duration())
 	if expiry := c.TokenExpiry(); !expiry.IsZero() { // a delegated token cannot extend its own access
 		token.Expires = min(token.Expires, record.LogTimeAt(expiry))
 	}
-	outcome, info, err := h.storeToken(ctx, c, r, &token, true)
+	aboutFiles, err := h.prepareToken(ctx, c, r, &token, true)
+	if err != nil {
+		return none, info, err
+	}
+	outcome, info, err := c.Propose(ctx, r.WriteOptions, r, &fsm.PutToken{Token: token, IfRevision: r.IfMatch})
 	if err != nil {
 		return none, info, err
 	}
 	c.AwaitIndex(ctx, info.Index)
 	return adminapi.CreatedToken{
 		Name: r.Name, Token: secret.Text, Expires: adminapi.TimeOf(token.Expires.Time()), Revision: outcome.Revision,
-		Warning: cmp.Or(warning, caveat),
+		Warning: cmp.Or(warning, caveat, aboutFiles),
 	}, info, nil
 }
 
@@ -131,26 +137,31 @@ func tokenRecord(spec *adminapi.TokenSpec, issuers map[string]string) (t record.
 	return t, nil
 }
 
-// storeToken adds the roles of r to t, authorizes t and stores it. A token whose secret is not new
-// retains its creators, so that blocking them still disables it.
-func (h *Handlers) storeToken(ctx context.Context, c *operation.Call, r *adminapi.CreateTokenRequest, t *record.Token, newSecret bool) (fsm.Outcome, adminapi.Info, error) {
-	err := h.authorizeToken(ctx, c, t, r.Roles, r.IfMatch != 0)
-	if err == nil {
-		err = h.checkCallerFacts(ctx, c, t, newSecret)
+// prepareToken adds the roles of r, the creators and the holder to t, and authorizes t. A token whose secret is not
+// new retains its creators, so that blocking them still disables it. The first result is a warning, or "".
+func (h *Handlers) prepareToken(ctx context.Context, c *operation.Call, r *adminapi.CreateTokenRequest, t *record.Token, newSecret bool) (string, error) {
+	if err := h.authorizeToken(ctx, c, t, r.Roles, r.IfMatch != 0); err != nil {
+		return "", err
 	}
-	if err == nil && newSecret {
-		err = h.checkRenewable(ctx, c, t)
+	if err := h.checkCallerFacts(ctx, c, t, newSecret); err != nil {
+		return "", err
 	}
-	if err == nil && newSecret {
-		t.Creators, err = h.creators(ctx, c)
+	if !newSecret {
+		return assignHolder(ctx, c, t, holderOptions{revision: r.IfMatch})
 	}
-	if err == nil && newSecret {
-		err = h.disconnectHolder(ctx, c, r.WriteOptions, t)
+	if err := h.checkRenewable(ctx, c, t); err != nil {
+		return "", err
 	}
+	creators, err := h.creators(ctx, c)
 	if err != nil {
-		return fsm.Outcome{}, adminapi.Info{}, err
+		return "", err
 	}
-	return c.Propose(ctx, r.WriteOptions, r, &fsm.PutToken{Token: *t, IfRevision: r.IfMatch})
+	t.Creators = creators
+	warning, err := assignHolder(ctx, c, t, holderOptions{revision: r.IfMatch, newSecret: true, handOver: r.HandOver})
+	if err != nil {
+		return "", err
+	}
+	return warning, h.disconnectHolder(ctx, c, r.WriteOptions, t)
 }
 
 // checkRenewable returns an error if a new secret for t would not work. A token retains its creation

@@ -40,7 +40,7 @@ func (h *Handlers) adoptToken(ctx context.Context, c *operation.Call, r *adminap
 	case shown.Disabled != "":
 		err = fault.New(fault.Conflict, "cannot adopt token %s: it is disabled (%s), and a user who is denied may know its secret", t.Name, shown.Disabled).
 			WithHint("replace the secret with: mcpraft token rotate %s", t.Name)
-	case auth.HolderOf(&t).Delegated != auth.HolderOf(&old).Delegated, // its access to connected accounts would change
+	case t.IsDelegated() != old.IsDelegated(), // its access to connected accounts would change
 		!auth.Reserved(t.Principal.Issuer) && !slices.ContainsFunc(old.Creators, fsm.PassesRestrictions):
 		err = fault.New(fault.Conflict, "cannot adopt token %s: it would retain the restrictions of its user %s", t.Name, t.Principal).
 			WithHint("for a service, create a token without --for; if the user's groups are unknown, the user must authenticate once")
@@ -51,7 +51,11 @@ func (h *Handlers) adoptToken(ctx context.Context, c *operation.Call, r *adminap
 	if err != nil {
 		return none, info, err
 	}
-	receipt, info, err := c.Write(ctx, r.WriteOptions, r, &fsm.PutToken{Token: t, IfRevision: cmp.Or(r.IfMatch, t.Revision)})
+	revision := cmp.Or(r.IfMatch, t.Revision)
+	if _, err := assignHolder(ctx, c, &t, holderOptions{revision: revision}); err != nil {
+		return none, info, err
+	}
+	receipt, info, err := c.Write(ctx, r.WriteOptions, r, &fsm.PutToken{Token: t, IfRevision: revision})
 	if err == nil {
 		c.AwaitIndex(ctx, info.Index)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
@@ -45,6 +46,7 @@ func declaredToken(d *objects.Document) (r *adminapi.CreateTokenRequest, hash []
 	spec := d.Value.(*adminapi.TokenDocument)
 	r = &adminapi.CreateTokenRequest{
 		Name: d.Name, User: spec.User, ClientID: spec.ClientID, Admin: spec.Admin, Scopes: spec.Scopes, Roles: spec.Roles, Sessions: spec.Sessions,
+		HandOver: spec.HandOver,
 	}
 	if r.LiteralUser = r.User == nil || r.User.Issuer != ""; !r.LiteralUser { // a bare name
 		r.User = &adminapi.Principal{Issuer: record.TokenIssuer, Subject: r.User.Subject}
@@ -129,26 +131,39 @@ func (h *Handlers) declareToken(ctx context.Context, c *operation.Call, r *admin
 	if err != nil {
 		return err
 	}
-	t.Hash, t.Declared, t.Expires = hash, true, LogTime(expires)
-	if hash == nil || bytes.Equal(hash, old.Hash) {
-		t.Hash, t.KeyID, t.Declared, t.Creators = old.Hash, old.KeyID, old.Declared, old.Creators
+	t.Hash = hash
+	t.Declared = true
+	t.Expires = LogTime(expires)
+	newSecret := hash != nil && !bytes.Equal(hash, old.Hash)
+	if !newSecret {
+		t.Hash = old.Hash
+		t.KeyID = old.KeyID
+		t.Declared = old.Declared
+		t.Creators = old.Creators
 	}
 	var caveat string
-	if newSecret := !bytes.Equal(t.Hash, old.Hash); !newSecret && t.Principal == old.Principal {
-		t.Limited, t.Owned = old.Limited, old.Owned
-	} else if caveat, err = h.tieToUser(ctx, c, &t); err != nil {
-		return err
-	} else if !newSecret { // the holder of the secret is not the new user
-		t.Owned = false
-	}
-	if warning = cmp.Or(warning, caveat); warning != "" {
-		objects.PlanOf(c).Warn("token %s: %s", t.Name, warning)
+	if !newSecret && t.Principal == old.Principal {
+		t.Limited = old.Limited
+		t.Owned = old.Owned
+	} else {
+		if caveat, err = h.tieToUser(ctx, c, &t, r.HandOver); err != nil {
+			return err
+		}
+		// The holder of an old secret is not the new user.
+		t.Owned = t.Owned && newSecret
 	}
 	switch limit := c.TokenExpiry(); {
-	case bytes.Equal(t.Hash, old.Hash) && adminapi.TimeAt(old.Expires) == expires:
+	case !newSecret && adminapi.TimeAt(old.Expires) == expires:
 	case !limit.IsZero() && expires.Time().After(limit): // a delegated token cannot extend its own access
 		return fault.New(fault.Forbidden, "permission denied: the token would outlast your own token").WithHint("set expires to %v or earlier", adminapi.TimeOf(limit))
 	}
-	_, _, err = h.storeToken(ctx, c, r, &t, !bytes.Equal(t.Hash, old.Hash))
+	aboutFiles, err := h.prepareToken(ctx, c, r, &t, newSecret)
+	if err != nil {
+		return err
+	}
+	if warning := cmp.Or(warning, caveat, aboutFiles); warning != "" {
+		objects.PlanOf(c).Warn("token %s: %s", t.Name, warning)
+	}
+	_, _, err = c.Propose(ctx, r.WriteOptions, r, &fsm.PutToken{Token: t, IfRevision: r.IfMatch})
 	return err
 }

@@ -22,6 +22,10 @@ func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *admina
 		return adminapi.Token{}, adminapi.Info{}, err
 	}
 	revision := cmp.Or(r.IfMatch, token.Revision)
+	change := holderOptions{revision: revision, newSecret: !renewal, handOver: r.HandOver}
+	if _, err := assignHolder(ctx, c, &token, change); err != nil {
+		return adminapi.Token{}, adminapi.Info{}, err
+	}
 	if !renewal {
 		options := adminapi.WriteOptions{IfMatch: revision, Override: r.Override}
 		if err := h.disconnectHolder(ctx, c, options, &token); err != nil {
@@ -38,7 +42,7 @@ func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *admina
 }
 
 // rotatedToken authorizes r and returns the record to store, at the token's current revision. renewal is true
-// if the token is Owned and retains its secret, so that the caller can already reach the user's accounts.
+// if the token retains its secret, so that the caller can already reach everything of its holder.
 func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *adminapi.RotateTokenRequest) (t record.Token, renewal bool, err error) {
 	secret, err := h.Tokens.HashToken(r.Name, r.Secret)
 	if err != nil {
@@ -71,10 +75,11 @@ func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *admin
 		limit := record.LogTimeAt(expiry)
 		t.Expires = min(cmp.Or(t.Expires, limit), limit)
 	}
-	if t.Owned {
-		renewal, _ = h.Tokens.VerifyToken(&t, r.Secret) // a secret that cannot be verified counts as new
-	}
-	t.Hash, t.KeyID, t.Declared = secret.Hash, secret.KeyID, false
+	// A secret that cannot be verified counts as new.
+	renewal, _ = h.Tokens.VerifyToken(&t, r.Secret)
+	t.Hash = secret.Hash
+	t.KeyID = secret.KeyID
+	t.Declared = false
 	if err := h.authorizeToken(ctx, c, &t, nil, true); err != nil {
 		return t, false, err
 	}
@@ -84,7 +89,7 @@ func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *admin
 	if err := h.checkRenewable(ctx, c, &t); err != nil {
 		return t, false, err
 	}
-	if _, err := h.tieToUser(ctx, c, &t); err != nil {
+	if _, err := h.tieToUser(ctx, c, &t, r.HandOver); err != nil {
 		return t, false, err
 	}
 	t.Creators, err = h.creators(ctx, c)
@@ -93,7 +98,7 @@ func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *admin
 
 // DisconnectsHolder reports whether a new secret for t from this caller removes the accounts of the token's user.
 func DisconnectsHolder(c *operation.Call, t *record.Token) bool {
-	isUser := t.Owned || t.Principal == record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}
+	isUser := t.Owned || t.HasOwnName()
 	isCaller := t.Principal == c.Caller.Principal && !c.Caller.Delegated
 	return isUser && !isCaller
 }

@@ -14,8 +14,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/base/exchange"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 // resolveTokenUser replaces an email address or a bare subject in the user of a new token with the ID of the
@@ -67,8 +65,8 @@ func (h *Handlers) resolveTokenUser(ctx context.Context, c *operation.Call, spec
 }
 
 // tieToUser sets Limited and Owned in a token that gets a new secret. The result is a warning, or "".
-func (h *Handlers) tieToUser(ctx context.Context, c *operation.Call, t *record.Token) (warning string, err error) {
-	if t.Principal == (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) {
+func (h *Handlers) tieToUser(ctx context.Context, c *operation.Call, t *record.Token, handOver bool) (warning string, err error) {
+	if t.HasOwnName() {
 		return "", nil
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
@@ -84,39 +82,81 @@ func (h *Handlers) tieToUser(ctx context.Context, c *operation.Call, t *record.T
 	if slices.Contains(h.Names.Standing, t.Principal) {
 		return "", nil
 	}
-	owner, err := accountOwner(view, &c.Caller, t)
-	if t.Owned = owner == ""; !t.Owned {
-		warning = fmt.Sprintf("the token cannot use the portal or personal keys, because the accounts of %s belong to the token %s; to replace that token, run: mcpraft token rotate %[2]s", t.Principal, owner)
+	owner, err := h.accountOwner(c, view, t, handOver)
+	t.Owned = owner == ""
+	if !t.Owned {
+		warning = fmt.Sprintf("the token cannot use the portal or personal keys, and has its own files, because the accounts of %s belong to the token %s; to replace that token, run: mcpraft token rotate %[2]s", t.Principal, owner)
 	}
 	return warning, err
 }
 
-// accountOwner returns the token whose accounts the caller would reach if t were its user, or "". That is the
-// token with the user's name, or a valid token of a user who has connected an account.
-func accountOwner(view *fsm.View, caller *exchange.Caller, t *record.Token) (name string, err error) {
+// accountOwner returns the token whose private things the caller would reach if t were its user, or "". That is the
+// token with the user's name, or another token of a user who has an account, a home or a process.
+func (h *Handlers) accountOwner(c *operation.Call, view *fsm.View, t *record.Token, handOver bool) (string, error) {
+	var owner record.Token
 	for other, err := range view.Tokens(0, "") {
 		switch {
 		case err != nil:
 			return "", err
-		case other.Principal != t.Principal || auth.HolderOf(&other).Delegated:
-		case other.Name == t.Principal.Subject:
+		case other.Principal != t.Principal || other.IsDelegated():
+		case other.HasOwnName():
 			return other.Name, nil
-		case other.Name == t.Name: // disconnectHolder protects the accounts
+		case other.Name == t.Name: // disconnectHolder and assignHolder protect the user
 			return "", nil
-		case other.Expires > view.Meta().LogTime:
-			name = other.Name
+		case other.Expires >= owner.Expires:
+			owner = other
 		}
 	}
-	if name == "" || caller.Principal == t.Principal && !caller.Delegated {
+	isUser := c.Caller.Principal == t.Principal && !c.Caller.Delegated
+	if owner.Name == "" || isUser {
 		return "", nil
 	}
-	for of, err := range view.Credentials(0, "") {
-		if err == nil {
-			_, err = view.Connection(0, record.ConnectionKey{Credential: of.Name, User: t.Principal})
-		}
-		if fault.Of(err) != fault.NotFound {
-			return name, err
+	if !c.HasPassed(adminapi.TimeAt(owner.Expires)) {
+		connected, err := hasAccount(view, t.Principal)
+		if connected || err != nil {
+			return owner.Name, err
 		}
 	}
+	if handOver || h.Laptop { // all tokens of a laptop are one person's
+		return "", nil
+	}
+	busy, err := hasHomeOrProcess(c, view, &owner)
+	if busy || err != nil {
+		return owner.Name, err
+	}
 	return "", nil
+}
+
+func hasAccount(view *fsm.View, user record.Principal) (bool, error) {
+	for of, err := range view.Credentials(0, "") {
+		if err != nil {
+			return false, err
+		}
+		_, err = view.Connection(0, record.ConnectionKey{Credential: of.Name, User: user})
+		if fault.Of(err) != fault.NotFound {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+func hasHomeOrProcess(c *operation.Call, view *fsm.View, t *record.Token) (bool, error) {
+	index, err := holdersIn(c, view)
+	if err != nil {
+		return false, err
+	}
+	if len(index.homesOf(t.Principal, t.Held())) > 0 {
+		return true, nil
+	}
+	user := record.OwnerOf(t.Principal)
+	for claim, err := range view.Claims("") {
+		if err != nil {
+			return false, err
+		}
+		_, slot, isProcess := record.ParseChildClaim(claim.Name)
+		if isProcess && record.SlotOwner(slot) == user {
+			return true, nil
+		}
+	}
+	return false, nil
 }

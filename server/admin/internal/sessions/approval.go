@@ -25,8 +25,8 @@ func MayConfirm(c *operation.Call) bool {
 }
 
 // Confirms reports whether a is the caller's own request, and asks for the caller's confirmation.
-func Confirms(c *operation.Call, view *fsm.View, a *record.Approval) bool {
-	return MayConfirm(c) && a.Self && a.Requester.Principal == c.Caller.Principal && !view.PredatesUser(0, c.Caller.Principal, a.Created)
+func Confirms(c *operation.Call, a *record.Approval) bool {
+	return MayConfirm(c) && a.Self && approval.IsOwn(&c.Caller, a)
 }
 
 // ownerConfirms reports whether the caller is a laptop's owner, whose consent to found counts as the requester's
@@ -102,7 +102,7 @@ func approvalFor(c *operation.Call, view *fsm.View, text string) (record.Approva
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound:
 		return found, err
-	case err == nil && (c.CanSee(found.Resource()) || Confirms(c, view, &found)):
+	case err == nil && (c.CanSee(found.Resource()) || Confirms(c, &found)):
 		found.State = found.StateAt(view.Meta().Timeline, approval.TimeIn(view, c.Now()))
 		return found, nil
 	case c.Role == "": // admitted only by MayConfirm
@@ -131,7 +131,7 @@ func (h *Handlers) approval(ctx context.Context, c *operation.Call, r *adminapi.
 // choices returns the decisions on found that decideApproval would accept from the caller.
 func (h *Handlers) choices(c *operation.Call, view *fsm.View, found *record.Approval) []string {
 	switch {
-	case !found.State.Active(), !Confirms(c, view, found) && !c.AllowedAny(found.Resource(), adminapi.OpDecideApproval):
+	case !found.State.Active(), !Confirms(c, found) && !c.AllowedAny(found.Resource(), adminapi.OpDecideApproval):
 		return nil
 	case found.State == record.ApprovalPending && (fsm.AwaitsConsent(found, approval.PartyOf(&c.Caller)) || h.ownerConfirms(c, view, found)):
 		return []string{adminapi.DecisionAllow, adminapi.DecisionDeny}

@@ -76,14 +76,14 @@ func (h *Handlers) summarizeFiles(ctx context.Context, view *fsm.View) map[strin
 	return all
 }
 
-// A fileFilter selects files by node and user. An empty field selects all.
+// A fileFilter selects files by node, user and ID. An empty field selects all.
 type fileFilter struct {
-	alias, node string
-	user        record.Principal
+	alias, node, id string
+	user            record.Principal
 }
 
-func (h *Handlers) newFileFilter(ctx context.Context, c *operation.Call, alias, node, user string) (fileFilter, error) {
-	filter := fileFilter{alias: alias, node: node}
+func (h *Handlers) newFileFilter(ctx context.Context, c *operation.Call, alias, node, user, id string) (fileFilter, error) {
+	filter := fileFilter{alias: alias, node: node, id: id}
 	if err := record.ValidAlias(alias); err != nil || user == "" {
 		return filter, err
 	}
@@ -102,7 +102,9 @@ func (h *Handlers) newFileFilter(ctx context.Context, c *operation.Call, alias, 
 }
 
 func (s *fileFilter) matches(id record.FilesID, node string) bool {
-	return node != "" && (s.node == "" || s.node == node) && (s.user == record.Principal{} || s.user == id.User)
+	onNode := node != "" && (s.node == "" || s.node == node)
+	ofUser := s.user == record.Principal{} || s.user == id.User
+	return onNode && ofUser && (s.id == "" || s.id == id.Owner())
 }
 
 // bindings returns up to limit matching bindings after the given owner, and whether there are more.
@@ -125,7 +127,7 @@ func (s *fileFilter) bindings(view *fsm.View, after string, limit int) (list []r
 }
 
 func (h *Handlers) listFiles(ctx context.Context, c *operation.Call, r *adminapi.FilesRequest) (page adminapi.Page[adminapi.Files], info adminapi.Info, err error) {
-	filter, err := h.newFileFilter(ctx, c, r.Alias, r.Node, r.User)
+	filter, err := h.newFileFilter(ctx, c, r.Alias, r.Node, r.User, r.ID)
 	limit, invalid := operation.PageLimit(r.Limit)
 	if err := cmp.Or(err, invalid); err != nil {
 		return page, info, err
@@ -150,12 +152,21 @@ func (h *Handlers) listFiles(ctx context.Context, c *operation.Call, r *adminapi
 		}
 		return q
 	})
+	terms, err := view.Terms(0)
+	if err != nil {
+		return page, info, err
+	}
 	page.Items = []adminapi.Files{}
 	add := func(f *record.Files, state string) {
-		shown, owner := adminapi.FilesOf(f), f.ID.Owner()
+		shown := adminapi.FilesOf(f)
+		owner := f.ID.Owner()
+		if !f.ID.Shared() && terms.HasEnded(f.ID.User, f.ID.Holder) {
+			shown.Holder = adminapi.HolderEarlier
+		}
 		if report := reports[f.Node]; report != nil {
 			if size, ok := report.Sizes[owner]; ok && state != adminapi.FilesMissing {
-				shown.Bytes, shown.Paths = &size.Bytes, size.Paths
+				shown.Bytes = &size.Bytes
+				shown.Paths = size.Paths
 			}
 			if f.Home {
 				shown.Home = path.Join(report.Dir, r.Alias, owner)
@@ -165,7 +176,8 @@ func (h *Handlers) listFiles(ctx context.Context, c *operation.Call, r *adminapi
 		page.Items = append(page.Items, shown)
 	}
 	for _, f := range bound {
-		if add(&f, reports.stateOf(&f, shared.Node)); more {
+		add(&f, reports.stateOf(&f, shared.Node))
+		if more {
 			page.Next = f.ID.Owner()
 		}
 	}

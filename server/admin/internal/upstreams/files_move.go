@@ -22,7 +22,7 @@ func (h *Handlers) moveFiles(ctx context.Context, c *operation.Call, r *adminapi
 	if r.Discard == (r.To != "") {
 		return moved, info, fault.New(fault.Invalid, "invalid request: must have either to or discard")
 	}
-	filter, err := h.newFileFilter(ctx, c, r.Alias, r.Node, r.User)
+	filter, err := h.newFileFilter(ctx, c, r.Alias, r.Node, r.User, r.ID)
 	if err != nil {
 		return moved, info, err
 	}

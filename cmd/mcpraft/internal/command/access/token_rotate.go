@@ -19,6 +19,7 @@ import (
 
 func newTokenRotateCommand(a *cli.App) *cobra.Command {
 	var expires time.Duration
+	var handOver bool
 	var prompt cli.Prompt
 	cmd := &cobra.Command{
 		Use:   "rotate NAME",
@@ -28,7 +29,8 @@ token retains its user, roles, other settings and expiration time; --expires ren
 If the CLI itself uses the token, the saved context is updated.
 
 If the token is how another user authenticates, the rotation disconnects that user's accounts.
-In a terminal, the command then asks for confirmation.
+In a terminal, the command then asks for confirmation. If that user has files at stdio servers,
+the command fails until you discard them or add --hand-over.
 
 The new token is written to a private file before the cluster is changed. If a later step
 fails, the file remains and the error names it.`,
@@ -44,7 +46,7 @@ fails, the file remains and the error names it.`,
 				return err
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				r := &adminapi.RotateTokenRequest{Name: args[0], Secret: rand.Text(), TTL: adminapi.DurationOf(expires)}
+				r := &adminapi.RotateTokenRequest{Name: args[0], Secret: rand.Text(), TTL: adminapi.DurationOf(expires), HandOver: handOver}
 				prompt.Name = r.Name
 				if err := a.ReviewChange(ctx, c, r, prompt); err != nil {
 					return err
@@ -54,6 +56,7 @@ fails, the file remains and the error names it.`,
 		},
 	}
 	cli.DurationVar(cmd.Flags(), &expires, "expires", 0, "new lifetime from now, 1s to 366d (default: retain the expiration time)")
+	cmd.Flags().BoolVar(&handOver, "hand-over", false, "let the new secret reach the token's files at stdio servers")
 	prompt.AddFlag(cmd)
 	return cmd
 }

@@ -34,8 +34,8 @@ The first node renames its homes, and does not delete them.
 		ValidArgsFunction: a.CompleteUpstreams,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			changes := spec.Discard || spec.To != ""
-			if changes && len(args) == 0 && spec.Node+spec.User == "" {
-				return cli.UsageError(cmd, errors.New("select the files with the name of an upstream, --node or --user"))
+			if changes && len(args) == 0 && spec.Node+spec.User+spec.ID == "" {
+				return cli.UsageError(cmd, errors.New("select the files with the name of an upstream, --node, --user or --id"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				list, err := readFiles(ctx, c, args, spec)
@@ -53,6 +53,7 @@ The first node renames its homes, and does not delete them.
 	f := cmd.Flags()
 	f.StringVar(&spec.Node, "node", "", "only the files on this `NODE`")
 	f.StringVar(&spec.User, "user", "", "only the files of this `USER`")
+	f.StringVar(&spec.ID, "id", "", "only the homes with this `ID`, which is the name of their directory")
 	f.StringVar(&spec.To, "to", "", "serve the files from this `NODE`, to which you have copied them")
 	f.BoolVar(&spec.Discard, "discard", false, "delete the homes, and let their processes run on any node")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
@@ -77,7 +78,7 @@ func readFiles(ctx context.Context, c *adminapi.Client, aliases []string, spec a
 	list := []adminapi.Files{}
 	for _, alias := range aliases {
 		for after, more := "", true; more; more = after != "" {
-			page, _, err := c.Files(ctx, &adminapi.FilesRequest{Alias: alias, Node: spec.Node, User: spec.User, After: after, Limit: adminapi.MaxListLimit})
+			page, _, err := c.Files(ctx, &adminapi.FilesRequest{Alias: alias, Node: spec.Node, User: spec.User, ID: spec.ID, After: after, Limit: adminapi.MaxListLimit})
 			if err != nil {
 				return nil, err
 			}
@@ -94,7 +95,11 @@ func showFiles(p *cli.Page, list []adminapi.Files) {
 			size = cli.FormatSize(*f.Bytes)
 		}
 		paths := strings.TrimSpace(f.Home + " " + strings.Join(f.Paths, " "))
-		return []string{f.Upstream, cli.FirstNonEmpty(p.UserIn(f.User), "all"), f.Node, f.State, size, cli.FirstNonEmpty(paths, "-")}
+		user := cli.FirstNonEmpty(p.UserIn(f.User), "all")
+		if f.Holder != "" {
+			user += " (" + f.Holder + ")"
+		}
+		return []string{f.Upstream, user, f.Node, f.State, size, cli.FirstNonEmpty(paths, "-")}
 	}))
 }
 

@@ -8,7 +8,7 @@ import { createAction, editAction, ownerColumn, ownerOf } from '../kinds/actions
 import { Button } from '../ui/actions.js';
 import { Badge, Time } from '../ui/basics.js';
 import { NewToken } from '../ui/connect.js';
-import { sendChange } from '../ui/consequences.js';
+import { preview, sendChange } from '../ui/consequences.js';
 import { confirm, openDialog } from '../ui/dialog.js';
 import { Empty } from '../ui/page.js';
 import { List } from '../ui/table.js';
@@ -19,11 +19,20 @@ const warnBeforeMs = 7 * 86_400_000;
 const newSecret = () => Array.from(crypto.getRandomValues(new Uint8Array(26)), (byte) => 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'[byte % 32]).join('');
 
 /** @param {API.Token} token */
-function confirmRotation({ name, revision }) {
+async function confirmRotation({ name, revision }) {
 	const secret = newSecret();
-	const request = { method: 'POST', route: path`/v1/tokens/${name}/rotate`, body: { secret }, revision };
+	const request = { method: 'POST', route: path`/v1/tokens/${name}/rotate`, body: { secret, hand_over: false }, revision };
+	const { rejection } = await preview(request);
+	const hasFiles = !!rejection?.details?.homes;
+	request.body.hand_over = hasFiles;
 	confirm({
-		title: `Rotate token ${name}?`, button: 'Rotate token', command: command('mcpraft', 'token', 'rotate', name), request, done: `Token ${name} rotated.`,
+		title: hasFiles ? `Rotate token ${name} and hand over its files?` : `Rotate token ${name}?`,
+		text: hasFiles && html`The token has private files at stdio servers, and whoever gets the new secret can read them. To delete them first, see <code>${command('mcpraft', 'upstreams', 'files', '--help')}</code>.`,
+		button: hasFiles ? 'Rotate and hand over' : 'Rotate token',
+		typeName: hasFiles ? name : undefined,
+		command: command('mcpraft', 'token', 'rotate', name, ...hasFiles ? ['--hand-over'] : []),
+		request,
+		done: `Token ${name} rotated.`,
 		async run() {
 			await sendChange(request);
 			openDialog(NewToken, { name, token: `mcpraft_${name}_${secret}` });

@@ -17,6 +17,9 @@ const states = {
 	unused: ['off', 'Unused copy'],
 };
 
+/** @type {Record<string, string>} */
+const holderLabels = { delegate: ' (tokens that somebody else created)', earlier: ' (earlier holder)' };
+
 /** @type {import('../ui/table.js').Column[]} */
 const placeColumns = [
 	{ title: 'Node', cell: (f) => html`<a href=${href('cluster', f.node)}>${f.node}</a>` },
@@ -40,8 +43,8 @@ export function Files({ server: u }) {
 	}
 	return html`<${Loaded} of=${list} what="files">${({ items }) => (!items.length && !list.previous ? empty
 		: html`<${Card} footer=${html`<span class="muted grow">Backups exclude these files. To move or discard them, see <code>${command('mcpraft', 'upstreams', 'files', '--help')}</code></span><${Pager} of=${list} />`}>
-			<${Table} label="Files" items=${items} id=${(f) => `${f.user} ${f.node}`} columns=${[
-				{ title: 'User', style: 'text', cell: (f) => html`<b>${f.user ? userName(f.user) : 'All users'}</b>` },
+			<${Table} label="Files" items=${items} id=${(f) => `${f.id} ${f.node}`} columns=${[
+				{ title: 'User', style: 'text', cell: (f) => html`<b>${f.user ? userName(f.user) : 'All users'}</b>${holderLabels[f.holder ?? '']}` },
 				...placeColumns,
 				{ title: 'Size', style: 'num', cell: (f) => (f.bytes === undefined ? '–' : bytes(f.bytes)) },
 				{ title: 'Paths', style: 'text wide', cell: (f) => [f.home, ...f.paths ?? []].filter(Boolean).map((name) => html`<div><code>${plain(name)}</code></div>`) },

@@ -26,8 +26,8 @@ import { ErrorBanner, Loading } from './page.js';
 /** sendChange makes a change. @param {ChangeRequest} request @returns {Promise<any>} */
 export const sendChange = ({ method, route, body, revision }) => call(method, route, { body, revision });
 
-/** @param {ChangeRequest} request @returns {Promise<Outlook>} */
-async function preview({ method, route, body, revision }) {
+/** preview asks the node about a request. @param {ChangeRequest} request @returns {Promise<Outlook>} */
+export async function preview({ method, route, body, revision }) {
 	try {
 		/** @type {API.Preview} */
 		const { consequences, rejection } = await call('POST', '/v1/preview', { body: { method, path: route, body, if_match: revision } });

@@ -57,6 +57,7 @@ type (
 		Instance     *receipt.Instance  `cbor:"12,keyasint,omitempty"`
 		Tasks        bool               `cbor:"13,keyasint,omitempty"`
 		NoInput      bool               `cbor:"14,keyasint,omitempty"`
+		Holder       record.Holder      `cbor:"15,keyasint,omitzero"` // zero below cluster version 9
 	}
 
 	// A Sender describes how the client of an operation authenticated.
