@@ -54,7 +54,7 @@ func (b Binder) BindStored(view *fsm.View, c *exchange.Caller) error {
 		return err
 	}
 	if c.Method == MethodJWT {
-		b.ExpireGroups(c, &seen)
+		b.ExpireGroups(view, c, &seen)
 	}
 	return nil
 }
@@ -184,7 +184,7 @@ func (b Binder) bindInherited(view *fsm.View, u *record.User, c *exchange.Caller
 			return err
 		}
 		if p == c.Principal { // the groups of other creators grant nothing, and a service must survive their vacations
-			b.ExpireGroups(&creator, &seen)
+			b.ExpireGroups(view, &creator, &seen)
 		}
 		c.Inherited = append(append(c.Inherited, creator), creator.Inherited...)
 	}

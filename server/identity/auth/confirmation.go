@@ -23,13 +23,13 @@ func (i *Issuer) hasLogin() bool { return i != nil && i.Login.ClientID != "" }
 
 // ExpireGroups sets the confirmation of a user who was bound from the stored presence seen. If the confirmation has
 // expired, the groups from claims stop granting, and continue to restrict.
-func (b Binder) ExpireGroups(user *exchange.Caller, seen *record.Presence) {
-	since := cmp.Or(seen.Confirmed, seen.Awaited)
+func (b Binder) ExpireGroups(view *fsm.View, user *exchange.Caller, seen *record.Presence) {
+	since := view.Date(cmp.Or(seen.Confirmed, seen.Awaited))
 	if since == 0 { // the period starts after the upgrade; see Auth.Confirm
 		return
 	}
 	if seen.Confirmed != 0 {
-		user.Confirmed = seen.Confirmed.Time()
+		user.Confirmed = since.Time()
 	}
 	claimed := b.groupsFromClaims(user)
 	if len(claimed) == 0 && !b.needsConfirmation(user) {
@@ -107,7 +107,7 @@ func (b Binder) lastCheck(view *fsm.View, user record.Principal) (at time.Time, 
 	if err != nil || c.NeedsLogin {
 		return time.Time{}, false
 	}
-	return c.Checked.Time(), c.Tokens.Refreshable || c.Tokens.Expires == 0
+	return view.Date(c.Checked).Time(), c.Tokens.Refreshable || c.Tokens.Expires == 0
 }
 
 // mustSignIn reports whether the user of a bound API token is to be warned that Caller.ConfirmedUntil is near or
@@ -168,5 +168,5 @@ func renewsConfirmation(view *fsm.View, o *fsm.Observation, seen *record.Presenc
 	if view.Meta().ClusterVersion < fsm.ConfirmationsSince {
 		return false
 	}
-	return time.Since(seen.Confirmed.Time()) >= fsm.PresenceInterval && slices.Equal(o.Groups, seen.Groups)
+	return time.Since(view.Date(seen.Confirmed).Time()) >= fsm.PresenceInterval && slices.Equal(o.Groups, seen.Groups)
 }

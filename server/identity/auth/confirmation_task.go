@@ -154,7 +154,7 @@ func (r *tokenReview) await(view *fsm.View, user record.Principal) error {
 // add records a token whose confirmation ends at the given time.
 func (r *tokenReview) add(name string, until time.Time) {
 	switch left := time.Until(until); {
-	case left < -confirmationLifetime: // nobody has missed the access, so the alarm ends
+	case left < -confirmationLifetime: // an abandoned token must not raise a permanent alarm
 	case left <= 0:
 		r.expired = append(r.expired, name)
 	default:

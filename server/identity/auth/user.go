@@ -155,7 +155,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 			claimed.Issued = min(claimed.Issued, u.Rejected)
 		}
 		err = a.linkSubjects(view, u, c)
-		g.refresh = seen.LastSeen.Time().Add(fsm.PresenceInterval)
+		g.refresh = view.Date(seen.LastSeen).Time().Add(fsm.PresenceInterval)
 		if g.issued.lacksGroups || len(c.Inherited) > 0 { // nodes do not watch the stored groups
 			g.refresh = time.Now().Add(time.Minute)
 		}

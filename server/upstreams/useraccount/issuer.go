@@ -134,7 +134,7 @@ func (m *Manager) StartCheck(user record.Principal, maxAge time.Duration) {
 func (s *snapshot) checkable() bool { return s.rec.Tokens.Refreshable || s.rec.Tokens.Expires == 0 }
 
 func (s *snapshot) checkDue(maxAge time.Duration) bool {
-	return s.account != nil && s.checkable() && time.Since(s.rec.Checked.Time()) > maxAge
+	return s.account != nil && s.checkable() && time.Since(s.offsets.Date(s.rec.Checked).Time()) > maxAge
 }
 
 // SignOut ends all sign-ins of a user, and removes the user's connection to the identity provider.
