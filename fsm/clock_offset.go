@@ -42,3 +42,17 @@ func (v *View) LogTimeAt(t time.Time) record.LogTime { return v.meta.ClockOffset
 // Now returns the log time at which a correct clock shows wall, but no earlier time than that of the state. Log time
 // itself stands still in an idle cluster.
 func (v *View) Now(wall time.Time) record.LogTime { return max(v.meta.LogTime, v.LogTimeAt(wall)) }
+
+// continueLogTime sets the log time and the offset at which a recovery starts its timeline. If an abandoned
+// timeline was ahead of the date, log time continues from its end. The cutoffs and erasures that the recovery
+// carries over would otherwise lie in the future, and apply to what users create after the recovery.
+func (t *tx) continueLogTime(r *Recovery) {
+	var leap record.LogTime
+	wasAhead := r.NewestDate != 0 && r.NewestDate < r.Newest
+	clockAgrees := r.NewestDate.Sub(r.Now) <= record.ClockTolerance
+	if wasAhead && clockAgrees {
+		t.now = max(t.now, r.Newest+1)
+		leap = t.now.Add(-time.Millisecond)
+	}
+	t.meta.ClockOffsets = t.meta.ClockOffsets.With(t.now, r.Now, leap)
+}

@@ -34,3 +34,17 @@ func (h *History) Date(timeline record.Timeline, t record.LogTime) record.LogTim
 func (h *History) logTimeAfter(timeline record.Timeline, t time.Time) record.LogTime {
 	return h.Offsets[timeline].LogTimeAt(t).Add(time.Millisecond) &^ 0xffff
 }
+
+// RestoreTime returns the log time at which a restore at the date now restarts the TTL of sessions. It is later
+// than now if a timeline is ahead of the date, because the restored cluster continues from there. h can be nil.
+func (h *History) RestoreTime(now record.LogTime) record.LogTime {
+	if h == nil {
+		return now
+	}
+	for _, s := range h.Window() {
+		if h.Date(s.Timeline, s.Until) < s.Until {
+			now = max(now, s.Until)
+		}
+	}
+	return now
+}

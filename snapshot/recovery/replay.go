@@ -76,6 +76,7 @@ func (p *PointPlan) Run(ctx context.Context, t Target, now record.LogTime, o Rep
 	if p.Damage != nil && !o.StopBeforeDamage {
 		return Reached{}, p.Damage
 	}
+	now = p.history.RestoreTime(now)
 	var reached Reached
 	restored, err := build(ctx, o.fs(), t, p.From, p.To, func(building string, settle func(fsm.Meta) (fsm.Meta, error)) (seeded fsm.Seeded, err error) {
 		replaying := t.Dir + replayingSuffix

@@ -138,3 +138,31 @@ func TestARestoreSelectsATimeAtWhichTheClocksWereWrong(t *testing.T) {
 		c.Must("token", "create", "short", "--expires", "1h")
 	})
 }
+
+func TestARestoreFromBeforeTheWrongClocksContinuesLogTime(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := clustertest.New(t, "e2e", 1)
+		c.EnableArchive()
+		c.StartAll()
+		c.AwaitBackup()
+		c.Must("token", "create", "robot")
+		c.Must("pitr", "label", "point")
+		leapAhead(c)
+		correctClocks(c)
+		c.Must("token", "revoke", "robot")
+		before, _, err := c.Client().Status(t.Context(), new(adminapi.StatusRequest))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.RestoreInMemory("point")
+		after, _, err := c.Client().Status(t.Context(), new(adminapi.StatusRequest))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if after.LogTime < before.LogTime || len(after.Alarms) > 0 {
+			t.Errorf("log time went from %v to %v, with the alarms %q", before.LogTime, after.LogTime, after.Alarms)
+		}
+		c.Must("token", "create", "short", "--expires", "1h")
+		wantDate(t, "the creation of a token", createdTokens(c)["short"], time.Now())
+	})
+}
