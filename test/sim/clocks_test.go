@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -38,7 +39,7 @@ func (c *cluster) checkDate(back time.Duration) {
 	node := c.up()[0].life.Load().node
 	receipt, err := node.Propose(ctx, raftnode.Request{
 		Actor:   record.Principal{Issuer: "sim", Subject: "clocks"},
-		Command: &fsm.RegisterEntry{Entry: record.Entry{Type: record.TypeTool, Key: "date", Location: "x"}},
+		Command: &fsm.RegisterEntry{Entry: record.Entry{Type: record.TypeTool, Key: fmt.Sprint("date-", time.Now().UnixNano()), Location: "x"}},
 	})
 	if err != nil {
 		c.failf("a change after the clocks were set: %v", err)
