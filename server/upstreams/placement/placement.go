@@ -248,7 +248,6 @@ func (p *Placement) Own() ([]record.Claim, error) {
 				return nil, err
 			}
 			if claim.Process == p.c.Process {
-				claim.Acquired = view.Date(claim.Acquired) // the node compares it with its clock
 				own = append(own, claim)
 			}
 		}
