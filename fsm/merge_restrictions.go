@@ -104,10 +104,15 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		m.preserve(Restriction, "was pinned to "+own.Pin, func() error {
 			err := m.t.applyRecovered(put())
 			if listing := m.t.slice(record.SliceID{Alias: own.Alias}); err == nil && listing != nil {
-				m.t.setReviewBaseline(nil, listing) // the next listing would approve the changes since the point
+				m.t.setReviewBaseline(listing, listing) // the next listing would approve the changes since the point
 			}
 			return err
 		})
+	}
+	if own.Pin == record.PinOff && later.Pin == record.PinReport && m.laterReviewHolds(own.Alias) {
+		lifted := *own
+		own.Pin = later.Pin
+		restrict("no longer has the pin off", lifted)
 	}
 	m.mergeOverrides(own, later.Overrides, put)
 	mergeOperations(m, own, later, put)
@@ -157,27 +162,6 @@ func mergeVirtual(m *merging, own, later *record.Virtual) {
 	own.Items = items
 	m.restrict("was narrowed", &PutVirtual{Virtual: *own, IfRevision: own.Revision})
 	listRemainingChanges(m, &virtuals.table, own, later)
-}
-
-func mergeReview(m *merging, own, later *record.Review) {
-	if later == nil || !m.t.exists(record.ObjectID{Kind: record.KindUpstream, Name: later.Alias}) {
-		return
-	}
-	own = cmp.Or(own, &record.Review{Alias: later.Alias})
-	before := len(own.Rejected)
-	for _, hash := range later.Rejected {
-		if !slices.ContainsFunc(own.Rejected, func(other []byte) bool { return bytes.Equal(hash, other) }) {
-			own.Rejected = append(own.Rejected, hash)
-		}
-	}
-	if len(own.Rejected) == before {
-		return
-	}
-	m.restrict("rejects more definitions; to release one, find it with mcpraft tools review "+own.Alias+", and approve it", &ReviewItems{Review: *own, IfRevision: own.Revision})
-	if u, revision := m.t.upstream(own.Alias); u != nil && u.Transport == record.TransportClient && !u.Disabled {
-		u.Disabled = true // it has no listing to review
-		m.restrict("cannot hold rejected definitions"+m.by("disabling it"), &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "enable", own.Alias)
-	}
 }
 
 func mergeHiddenTools(m *merging, own, later *record.HiddenTools) {

@@ -28,6 +28,9 @@ func stateAfter(t *testing.T, commands ...Command) *Machine {
 	apply(&InitCluster{ID: testID(1), Name: "prod", Timeline: record.Timeline{Number: 1}})
 	apply(&SetClusterVersion{Version: MaxVersion})
 	for _, c := range commands {
+		if swap, ok := c.(*SwapSlice); ok && swap.Slice.Upstream == 0 { // it follows its PutUpstream
+			swap.Slice.Upstream = m.Meta().Revision
+		}
 		o := apply(c)
 		if revision := reflect.ValueOf(c).Elem().FieldByName("IfRevision"); o.Kind != 0 && revision.IsValid() {
 			revision.SetUint(o.Revision)
@@ -191,10 +194,26 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			later: commands{&PutUpstream{Upstream: record.Upstream{Alias: "git", Transport: record.TransportStdio, Command: "git", Pin: record.PinChanges}}},
 			holds: func(v *View) bool { u, _ := v.Upstream(0, "git"); return u.Disabled },
 		},
-		"git cannot hold rejected": {
+		"crm no longer has the pin off": {
+			how: Restriction, before: commands{upstream(record.Upstream{Pin: record.PinOff})},
+			later: commands{
+				upstream(record.Upstream{}),
+				&ReviewItems{Review: record.Review{Alias: "crm", Rejected: [][]byte{make([]byte, record.SliceDigestBytes)}}},
+			},
+			holds: func(v *View) bool { u, _ := v.Upstream(0, "crm"); return u.Pin == record.PinReport },
+		},
+		"git rejects more": {
 			how: Restriction, before: commands{&PutUpstream{Upstream: record.Upstream{Alias: "git", Transport: record.TransportClient}}},
-			later: commands{&ReviewItems{Review: record.Review{Alias: "git", Rejected: [][]byte{make([]byte, record.SliceDigestBytes)}}}},
-			holds: func(v *View) bool { u, _ := v.Upstream(0, "git"); return u.Disabled },
+			later: commands{&ReviewItems{Review: record.Review{Alias: "git", RejectedTools: []uint32{7}}}},
+			holds: func(v *View) bool { r, _ := v.Review(0, "git"); return slices.Contains(r.RejectedTools, 7) },
+		},
+		"wiki holds more tools": {
+			how: Restriction,
+			later: commands{
+				&PutUpstream{Upstream: record.Upstream{Alias: "wiki", Transport: record.TransportClient}},
+				&SwapSlice{Slice: record.Slice{ID: record.SliceID{Alias: "wiki"}, Digest: make([]byte, record.SliceDigestBytes), Waiting: []uint32{7}}},
+			},
+			holds: func(v *View) bool { r, _ := v.Review(0, "wiki"); return slices.Contains(r.History.Waiting, 7) },
 		},
 		"upstream crm was changed":   {how: Undone, later: commands{upstream(record.Upstream{RequestTimeout: 5000})}},
 		"crm no longer shares its":   {how: Restriction, before: commands{upstream(record.Upstream{SessionMode: record.ModeShared, Cache: public})}, later: commands{upstream(record.Upstream{SessionMode: record.ModePerPrincipal})}},

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -22,6 +24,9 @@ func (t *tx) review(alias string) *record.Review {
 type ReviewItems struct {
 	Review     record.Review `cbor:"1,keyasint"`
 	IfRevision uint64        `cbor:"2,keyasint,omitempty"` // 0 if no review is stored yet
+
+	// Forget deletes the review instead, also if its upstream has been removed. Only Review.Alias is used.
+	Forget bool `cbor:"3,keyasint,omitempty"`
 }
 
 func (*ReviewItems) kind() kind { return kindReviewItems }
@@ -30,19 +35,24 @@ func (c *ReviewItems) validate() error { return c.Review.Validate() }
 
 func (c *ReviewItems) apply(t *tx) Outcome {
 	r := &c.Review
-	if o, ok := t.listed(record.SliceID{Alias: r.Alias}, 0); !ok {
+	if o, ok := t.listed(record.SliceID{Alias: r.Alias}, 0); !ok && !c.Forget {
 		return o
 	}
 	old := t.review(r.Alias)
 	if old.Revision != c.IfRevision {
 		return rejectAt(old.Revision, fault.Precondition, "the review of upstream %s is at revision %d, not %d; reload it and try again", quote(r.Alias), old.Revision, c.IfRevision)
 	}
+	if c.Forget {
+		return t.forgetReview(old)
+	}
 	if r.Seen != nil && !t.takeSeen(r, old) {
 		return reject(fault.Fenced, "upstream %s no longer has generation %d with %d pages", quote(r.Alias), r.Seen.Generation, r.Seen.Pages)
 	}
-	t.auditChange(tableReview, "upstream/"+r.Alias, old, r)
-	r.By, r.At, r.Revision = t.actor, t.now, t.revision
-	reviews.put(t, nil, r)
+	t.auditChange(tableReview, "upstream/"+r.Alias, decisionsOf(old), decisionsOf(r))
+	r.By = t.actor
+	r.At = t.now
+	r.History = old.History
+	t.putReview(r)
 	return accept()
 }
 
@@ -79,13 +89,18 @@ func (t *tx) takeSeen(r, old *record.Review) bool {
 //   - PinChanges: s, so only later changes need a review. It is old if tools of s are waiting.
 //   - PinEverything: an empty listing, so every definition needs a review.
 //   - PinReport: old, if s differs from it. An upstream that never changes stores no baseline.
+//
+// While the review holds tools by their names, no mode takes s, which would approve them.
 func (t *tx) setReviewBaseline(old, s *record.Slice) {
 	u, _ := t.upstream(s.ID.Alias)
 	r := t.review(s.ID.Alias)
 	if t.meta.ClusterVersion < kinds[kindReviewItems].since || r.Seen != nil {
 		return
 	}
+	holdsNames := len(r.History.Waiting) > 0 || len(r.RejectedTools) > 0
 	switch {
+	case holdsNames && u.Pin != record.PinEverything:
+		s = cmp.Or(old, new(record.Slice))
 	case u.Pin == record.PinChanges && old != nil && len(s.Waiting) > 0:
 		s = old
 	case u.Pin == record.PinChanges:
@@ -96,16 +111,16 @@ func (t *tx) setReviewBaseline(old, s *record.Slice) {
 	default:
 		return
 	}
-	r.Seen, r.Revision = &record.Seen{Generation: s.Generation, Pages: s.Pages}, t.revision
-	reviews.put(t, nil, r)
+	r.Seen = &record.Seen{Generation: s.Generation, Pages: s.Pages}
+	t.putReview(r)
 }
 
 // keptBaselineSince is the cluster version from which a switch to PinChanges never approves a definition.
 const keptBaselineSince = 8
 
-// repin resets an upstream's review when its pin mode changes, but keeps the rejections. Switching
-// to PinReport or PinChanges resets nothing, so unreviewed changes stay unreviewed. Before
-// keptBaselineSince, a switch to PinChanges sets a new baseline, unless tools are waiting.
+// repin applies before LastingReviewsSince. It resets an upstream's review when its pin mode changes,
+// but keeps the rejections. Switching to PinReport or PinChanges resets nothing, so unreviewed changes stay
+// unreviewed. Before keptBaselineSince, a switch to PinChanges sets a new baseline, unless tools are waiting.
 func (t *tx) repin(old, u *record.Upstream) {
 	r := t.review(u.Alias)
 	if r.Revision == 0 || u.Pin == old.Pin || u.Pin == record.PinReport {

@@ -133,6 +133,10 @@ func samples() map[string]any {
 			Alias: "files", Seen: &Seen{Key: SeenKey, Generation: 4, Pages: 2}, Approved: [][]byte{bytes.Repeat([]byte{0xab}, SliceDigestBytes)},
 			Rejected: [][]byte{bytes.Repeat([]byte{0xcd}, SliceDigestBytes)}, By: alice, At: 2 << 40, Revision: 6,
 		},
+		"review-lasting": &Review{
+			Alias: "files", RejectedTools: []uint32{8},
+			History: ToolHistory{Waiting: []uint32{7}, Removed: []string{"refund"}, Last: &Seen{Generation: 5, Pages: 1}, Pin: PinChanges, Overridden: true},
+		},
 		"member": &Member{
 			Node: "node-1", Disk: ID{1}, Process: ID{2}, PeerAddr: "10.0.0.1:7442", AdminAddr: "10.0.0.1:7441",
 			MCPAddr: "10.0.0.1:7440", Binary: "1.0.0", Supports: 1, Started: 1 << 40, Revision: 5,
@@ -241,6 +245,7 @@ func samples() map[string]any {
 		"slice-failure": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, Error: "rejected", Failure: ListFailure{Cause: "http_status", Status: 503}},
 		"slice-removed": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, Removed: []string{"refund"}},
 		"slice-waiting": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, Waiting: []uint32{7}},
+		"slice-clients": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, FromClients: true},
 		"page": &SlicePage{Slice: SliceID{Alias: "github", Key: "team-a"}, Generation: 5, Number: 1, Items: []ListItem{
 			{Kind: ListTools, Name: "search", Raw: []byte(`{"name":"search"}`)},
 			{Kind: ListPrompts, Name: "greet", Raw: []byte(`{"name":"greet"}`)},
@@ -398,8 +403,11 @@ func TestSamplesSetEveryField(t *testing.T) {
 			if name == "task" || name == "task-claim" {
 				skip = (name == "task-claim") != (field.Name == "Bindings")
 			}
-			if name == "slice" || name == "slice-failure" || name == "slice-removed" || name == "slice-waiting" {
-				skip = name != cmp.Or(map[string]string{"Failure": "slice-failure", "Removed": "slice-removed", "Waiting": "slice-waiting"}[field.Name], "slice")
+			if strings.HasPrefix(name, "slice") {
+				skip = name != cmp.Or(map[string]string{"Failure": "slice-failure", "Removed": "slice-removed", "Waiting": "slice-waiting", "FromClients": "slice-clients"}[field.Name], "slice")
+			}
+			if name == "review" || name == "review-lasting" {
+				skip = (name == "review-lasting") != (field.Name == "RejectedTools" || field.Name == "History")
 			}
 			if name == "call" || name == "call-request" {
 				skip = (name == "call-request") != (field.Name == "Request")

@@ -6,7 +6,7 @@ import "fmt"
 // unreviewed definition is handled.
 const (
 	PinReport     = ""           // serve it to clients and report the change
-	PinOff        = "off"        // serve it to clients
+	PinOff        = "off"        // serve it to clients; the review is retained
 	PinChanges    = "changes"    // withhold it, unless it was in the first listing
 	PinEverything = "everything" // withhold it
 )
@@ -22,6 +22,7 @@ const SeenKey = "seen"
 
 // A Review records which of an upstream's definitions are approved or rejected. Definitions are
 // identified by hashes that the listing node computes; the state machine does not compare them.
+// A review outlasts its upstream, as the rules that name the upstream do.
 type Review struct {
 	Alias    string    `cbor:"1,keyasint" merge:"rewound"`
 	Seen     *Seen     `cbor:"2,keyasint,omitempty" merge:"rewound"` // baseline; nil if there is none, or if the next listing will set it
@@ -30,6 +31,33 @@ type Review struct {
 	By       Principal `cbor:"5,keyasint,omitzero" merge:"rewound"`  // last reviewer; set when applied
 	At       LogTime   `cbor:"6,keyasint,omitempty" merge:"rewound"` // set when applied
 	Revision uint64    `cbor:"7,keyasint,omitempty" merge:"rewound"` // set when applied
+
+	// RejectedTools identifies the tools whose latest decision is a rejection, as Slice.Waiting does. Every
+	// unapproved definition of such a tool is held, and so is every new tool.
+	RejectedTools []uint32 `cbor:"8,keyasint,omitempty" merge:"merged"`
+
+	History ToolHistory `cbor:"9,keyasint,omitzero" merge:"merged"` // set when applied
+}
+
+// A ToolHistory is the part of a Review that follows from listings and from changes to the upstream.
+type ToolHistory struct {
+	Waiting []uint32 `cbor:"1,keyasint,omitempty" merge:"merged"` // Slice.Waiting of the latest listing
+	Removed []string `cbor:"2,keyasint,omitempty" merge:"merged"` // Slice.Removed of the latest listing
+
+	// Last retains the pages of a listing that was removed, until the next listing is compared with them.
+	Last *Seen `cbor:"3,keyasint,omitempty" merge:"rewound"`
+
+	// Pin is the latest pin mode other than PinOff, while the upstream has that mode or does not exist.
+	Pin string `cbor:"4,keyasint,omitempty" merge:"rewound"`
+
+	// Overridden is set if fixed arguments were removed together with the upstream. They count as a
+	// restriction until a listing has no waiting tool.
+	Overridden bool `cbor:"5,keyasint,omitempty" merge:"rewound"`
+}
+
+// IsZero reports whether h records nothing.
+func (h ToolHistory) IsZero() bool {
+	return len(h.Waiting) == 0 && len(h.Removed) == 0 && h.Last == nil && h.Pin == "" && !h.Overridden
 }
 
 // Seen identifies the listing pages that contain the approved definitions.
@@ -48,6 +76,7 @@ func (r *Review) Validate() error {
 	}
 	p.hashes("approved", r.Approved)
 	p.hashes("rejected", r.Rejected)
+	p.atMost("rejected_tools", len(r.RejectedTools), MaxReviewed)
 	return p.err()
 }
 
