@@ -97,12 +97,8 @@ func (s *sequence) changeAndRevert() {
 	s.settle()
 }
 
-// revert adds --force only if an upstream would return without its review.
 func (s *sequence) revert(id string) bool {
 	_, code := s.cli(s.cluster.Token, "", "audit", "revert", id)
-	if code != 0 && strings.Contains(s.history[len(s.history)-1], "would return without its earlier review") {
-		_, code = s.cli(s.cluster.Token, "", "audit", "revert", id, "--force")
-	}
 	return code == 0
 }
 

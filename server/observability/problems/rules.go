@@ -2,6 +2,7 @@ package problems
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -40,7 +41,7 @@ func OfRules(rules []toolrules.Rule, listing *catalog.Slice) (list []adminapi.Pr
 			Text:     fmt.Sprintf("%s no longer applies at %s: the server has renamed or removed the tool %s, the last match of %s", rule, listing.Alias, tool, r.Pattern),
 			NextStep: fmt.Sprintf("Find the tool's NEW_NAME with mcpraft tools ls %s --all. If the tool is gone, %s. To correct the rule, run: mcpraft %s", listing.Alias, ifGone, fix),
 		}
-		if r.Source >= toolrules.Role && !r.Restricts() { // users lose a tool, but no protection is lost
+		if !r.Restricts() && !r.Except { // users lose a tool, but no protection is lost
 			p.Level = adminapi.ProblemWarn
 		}
 		if !slices.Contains(list, p) { // many grants can have the same pattern
@@ -71,6 +72,8 @@ func describeRule(r *toolrules.Rule, alias string) (name, fix string) {
 		return of + "role " + r.Name, "auth roles" + put
 	case toolrules.Virtual:
 		return "an item of virtual server " + r.Name, "virtual put " + r.Name + " --tools " + shell.Quote(strings.Join(list, ","))
+	case toolrules.Override:
+		return "an override", "tools override " + renamed + overrideFlags(r.Override) + " && mcpraft tools override " + shell.Quote(old) + " --remove"
 	case toolrules.Grant:
 		return of + "a grant of role " + r.Name, "auth grant " + r.Name + " SUBJECT --on " + renamed + " && mcpraft auth revoke " + r.Name + " SUBJECT --on " + shell.Quote(old)
 	}
@@ -82,4 +85,15 @@ func describeRule(r *toolrules.Rule, alias string) (name, fix string) {
 		fix += " && mcpraft tools " + undo + " " + shell.Quote(old) // last, because the old rule holds the new name
 	}
 	return of + "a rule that hides tools", fix
+}
+
+// overrideFlags returns the flags of tools override that repeat o for one tool.
+func overrideFlags(o *record.ToolOverride) (flags string) {
+	for _, argument := range slices.Sorted(maps.Keys(o.Set)) {
+		flags += " --set " + shell.Quote(argument+":="+string(o.Set[argument]))
+	}
+	if o.Hint == record.HintDestructive {
+		flags += " --destructive"
+	}
+	return flags
 }

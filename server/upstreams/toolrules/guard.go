@@ -11,12 +11,22 @@ import (
 
 // Restrictions holds the rules that a tool can escape by a new name, or by a new name of an argument.
 type Restrictions struct {
-	named      []record.Pattern // of guardrails, exceptions of roles and hidden tools
+	named      []record.Pattern // of the rules that deny or confine tools
 	conditions []condition      // of guardrails and roles
 }
 
-// ReadRestrictions returns the restrictions in view. A guardrail that only observes restricts nothing.
-func ReadRestrictions(view *fsm.View) (r Restrictions, _ error) {
+// ReadRestrictions returns the restrictions among the rules that All returns, and the conditions of those rules.
+func ReadRestrictions(view *fsm.View) (Restrictions, error) {
+	var r Restrictions
+	var found collector
+	for _, source := range sources {
+		if source.selects { // a cluster can have very many grants
+			continue
+		}
+		if err := source.read(view, &found); err != nil {
+			return r, err
+		}
+	}
 	var virtuals []string
 	for v, err := range view.Virtuals(0, "") {
 		if err != nil {
@@ -24,42 +34,25 @@ func ReadRestrictions(view *fsm.View) (r Restrictions, _ error) {
 		}
 		virtuals = append(virtuals, v.Name)
 	}
-	for o, err := range view.Objects(0, record.GuardrailKind, "") {
-		if err != nil {
-			return r, err
-		}
-		spec, _ := o.Decode() // loading the guardrails reports the error
-		if g, ok := spec.(*record.Guardrail); ok && !g.Observe {
-			r.addNamed(g.On...)
-			r.addCondition(g.When, g.On, virtuals)
-		}
-	}
-	for role, err := range view.Roles(0) {
-		if err != nil {
-			return r, err
-		}
-		for _, text := range role.Resources {
-			if text, isException := strings.CutPrefix(text, "!"); isException {
-				r.addNamed(text)
+	var hintReaders []record.Pattern
+	for _, stored := range found.conditions {
+		for _, c := range parseCondition(stored, virtuals) {
+			if c.reads("args") || c.reads("tool.name") {
+				r.conditions = append(r.conditions, c)
+			}
+			if c.reads("tool.read_only") || c.reads("tool.destructive") {
+				hintReaders = append(hintReaders, c.on)
 			}
 		}
-		r.addCondition(role.When, role.Resources, virtuals)
 	}
-	hidden, err := view.HiddenTools(0)
-	for _, rule := range hidden.Rules {
-		if !rule.Shown {
-			r.addNamed(rule.Of)
+	for _, rule := range found.rules {
+		namesTools := strings.Trim(rule.Pattern.Name, "*") != ""
+		hintIsRead := rule.effect == relabels && slices.ContainsFunc(hintReaders, rule.Pattern.Meets)
+		if rule.Restricts() && namesTools && (rule.effect == confines || hintIsRead) {
+			r.named = append(r.named, rule.Pattern)
 		}
 	}
-	return r, err
-}
-
-func (r *Restrictions) addNamed(resources ...string) {
-	for _, text := range resources {
-		if p, err := record.ParsePattern(text); err == nil && p.What == record.PatternTool && strings.Trim(p.Name, "*") != "" {
-			r.named = append(r.named, p)
-		}
-	}
+	return r, nil
 }
 
 // A condition is the condition of a rule, at the tools of one of the rule's resources.
@@ -71,18 +64,22 @@ type condition struct {
 
 var conditionWord = regexp.MustCompile(`'[^']*'|"[^"]*"|\b(?:caller|tool)\.\w+|\w+`)
 
-func (r *Restrictions) addCondition(when string, resources, virtuals []string) {
-	words := conditionWord.FindAllString(when, -1)
+func (c *condition) reads(word string) bool { return slices.Contains(c.words, word) }
+
+// parseCondition returns a condition for each resource of stored that can have tools.
+func parseCondition(stored storedCondition, virtuals []string) (list []condition) {
+	words := conditionWord.FindAllString(stored.when, -1)
+	if len(words) == 0 {
+		return nil
+	}
 	var texts []string
 	for i, word := range words {
-		if words[i] = strings.Trim(word, `'"`); words[i] != word && words[i] != "" {
+		words[i] = strings.Trim(word, `'"`)
+		if words[i] != word && words[i] != "" {
 			texts = append(texts, words[i])
 		}
 	}
-	if !slices.Contains(words, "args") && !slices.Contains(words, "tool.name") {
-		return
-	}
-	for _, text := range resources {
+	for _, text := range stored.resources {
 		p, err := record.ParseResource(text) // fails for an exception
 		isVirtual := slices.ContainsFunc(virtuals, func(name string) bool { return p.Match(record.PatternServer, "", name) })
 		if p.What == record.PatternAll || isVirtual { // a virtual server can select from any upstream
@@ -91,9 +88,10 @@ func (r *Restrictions) addCondition(when string, resources, virtuals []string) {
 			p, err = record.ParsePattern("tool" + strings.TrimPrefix(text, "server") + "/*")
 		}
 		if err == nil && p.What == record.PatternTool {
-			r.conditions = append(r.conditions, condition{p, words, texts})
+			list = append(list, condition{p, words, texts})
 		}
 	}
+	return list
 }
 
 // mentions reports whether a string in c matches the name of a tool, as a part or as a regular expression. If in
@@ -103,11 +101,6 @@ func (c *condition) mentions(tools []string) bool {
 		pattern, err := regexp.Compile(text)
 		return err != nil || slices.ContainsFunc(tools, pattern.MatchString)
 	})
-}
-
-// Reaches reports whether an upstream can have a Guard, for a caller who does not know its tools.
-func (r *Restrictions) Reaches(alias string) bool {
-	return r.Guard(alias, nil, false) != nil || slices.ContainsFunc(r.named, func(p record.Pattern) bool { return p.MatchServer(alias) })
 }
 
 // A Guard holds the restrictions at one upstream.

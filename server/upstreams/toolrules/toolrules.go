@@ -9,35 +9,24 @@ package toolrules
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// A Source is the kind of rule that has a pattern.
-type Source int
-
-// The sources.
-const (
-	Guardrail Source = iota
-	Limit
-	Hiding
-	Role
-	Grant
-	Virtual
-)
-
 // A Rule is one tool pattern of a rule.
 type Rule struct {
 	Source  Source
-	Name    string // of the guardrail, the limit, the role or the virtual server
+	Name    string // of the guardrail, the limit, the role, the virtual server or the overridden upstream
 	Pattern record.Pattern
 	Except  bool     // the pattern excludes tools from the rule
 	List    []string // all resources in the same field of the rule
 
-	field []saved // the tool patterns in List; for hidden tools, all patterns with the same effect
+	Override *record.ToolOverride // for the source Override
+
+	effect effect  // on the tools that the pattern selects
+	field  []saved // the tool patterns in List; for hidden tools, all patterns with the same effect
 }
 
 // A saved is a pattern, with the time at which its rule last changed.
@@ -47,83 +36,17 @@ type saved struct {
 }
 
 // Restricts reports whether the pattern of r restricts calls, as opposed to allowing them.
-func (r *Rule) Restricts() bool { return (r.Source < Role) != r.Except }
+func (r *Rule) Restricts() bool { return sources[r.Source].restricts != r.Except }
 
 // All returns the tool patterns of the rules in view.
-func All(view *fsm.View) (all []Rule, err error) {
-	add := func(source Source, name string, updated record.LogTime, except bool, texts ...string) {
-		for _, negated := range []bool{false, true} {
-			var list []string
-			for _, text := range texts {
-				if text, not := strings.CutPrefix(text, "!"); not == negated {
-					list = append(list, text)
-				}
-			}
-			var field []saved
-			for _, text := range list {
-				if p, err := record.ParsePattern(text); err == nil && p.What == record.PatternTool {
-					field = append(field, saved{p, updated.Time()})
-				}
-			}
-			for _, p := range field {
-				all = append(all, Rule{source, name, p.Pattern, except || negated, list, field})
-			}
-		}
-	}
-	for o, err := range view.Objects(0, record.GuardrailKind, "") {
-		if err != nil {
+func All(view *fsm.View) ([]Rule, error) {
+	var found collector
+	for _, source := range sources {
+		if err := source.read(view, &found); err != nil {
 			return nil, err
 		}
-		spec, _ := o.Decode() // loading the guardrails reports the error
-		if g, ok := spec.(*record.Guardrail); ok {
-			add(Guardrail, o.Name, o.Updated, false, g.On...)
-			add(Guardrail, o.Name, o.Updated, true, g.Except...)
-		}
 	}
-	for l, err := range view.Limits(0, "") {
-		if err != nil {
-			return nil, err
-		}
-		add(Limit, l.Name, l.Updated, false, l.Resources...)
-	}
-	for r, err := range view.Roles(0) {
-		if err != nil {
-			return nil, err
-		}
-		add(Role, r.Name, r.Updated, false, r.Resources...)
-	}
-	for g, err := range view.Grants(0) {
-		if err != nil {
-			return nil, err
-		}
-		for _, part := range g.Parts() {
-			add(Grant, g.Role, g.At, false, part.On...)
-		}
-	}
-	for v, err := range view.Virtuals(0, "") {
-		if err != nil {
-			return nil, err
-		}
-		var tools []string
-		for _, item := range v.Items {
-			if strings.HasPrefix(item.Of, string(record.PatternTool)+"/") {
-				tools = append(tools, item.Of)
-			}
-		}
-		add(Virtual, v.Name, v.Updated, false, tools...)
-	}
-	hidden, err := view.HiddenTools(0)
-	first, fields := len(all), make(map[bool][]saved)
-	for _, r := range hidden.Rules {
-		add(Hiding, "", r.At, r.Shown, r.Of)
-	}
-	for _, r := range all[first:] {
-		fields[r.Except] = append(fields[r.Except], r.field...)
-	}
-	for i := first; i < len(all); i++ {
-		all[i].field = fields[all[i].Except]
-	}
-	return all, err
+	return found.rules, nil
 }
 
 // Selects reports whether a rule with the pattern p applies to a tool. A restriction also applies to the other

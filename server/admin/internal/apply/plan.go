@@ -24,7 +24,6 @@ type applier struct {
 	removals       []record.ObjectID // of a revert
 	upstreams      []*inverse        // of a revert
 	revertsCommand bool              // the reverted change is one request for an upstream
-	rejected       map[string]bool   // see hadRejections; by the resource of an upstream
 }
 
 // build plans the documents of p.spec against p.base.

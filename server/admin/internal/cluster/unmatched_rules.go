@@ -45,7 +45,7 @@ func canSeeRule(c *operation.Call, r *toolrules.Rule) bool {
 		return c.AllowedAny(record.Pattern{What: record.PatternLimit, Name: r.Name}, adminapi.OpLimits)
 	case toolrules.Virtual:
 		return c.AllowedAny(record.Pattern{What: record.PatternVirtual, Name: r.Name}, adminapi.OpVirtuals)
-	case toolrules.Hiding:
+	case toolrules.Hiding, toolrules.Override:
 		return c.Inspects(r.Pattern)
 	}
 	return c.CanSeeRule(operation.RoleNamed(r.Name))

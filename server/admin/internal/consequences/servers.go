@@ -62,7 +62,7 @@ func (c *comparison) compareRestrictions(object *change, before, after *record.U
 	}
 }
 
-// loseReview adds the rejections that are deleted with an upstream.
+// loseReview adds the rejections that are deleted with an upstream, which happens before fsm.LastingReviewsSince.
 func (c *comparison) loseReview(object *change) error {
 	if !c.Call.AllowedAny(operation.UpstreamNamed(object.Name), adminapi.OpDefinitions) {
 		return nil
@@ -71,7 +71,11 @@ func (c *comparison) loseReview(object *change) error {
 	if err != nil {
 		return err
 	}
-	rejected := items{count: len(review.Rejected)}
+	retained, err := operation.Optional(c.after.Review(0, object.Name))
+	if err != nil {
+		return err
+	}
+	rejected := items{count: len(review.Rejected) - len(retained.Rejected)}
 	if rejected.count > 0 {
 		c.addItems(adminapi.EffectWeakened, object.ObjectID, rejected, "the review of server %s is deleted, so a new server with that name can serve %s", object.Name, rejected.counted("rejected definition"))
 	}
