@@ -80,7 +80,8 @@ func (s *dataPlane) buildDispatcher(upstreamRecords *upstreamcache.Cache) {
 	s.gate = configgate.New(s.node, s.rules.Load)
 	policy := dispatch.NewPolicy(s.gate, s.access, s.auth.StepUp, s.limits, s.guardrails, s.approvals)
 	snapshot := func() *catalog.Snapshot { return s.catalog.Now() } // the catalog is built later, and lists through the dispatcher
-	s.dispatcher = dispatch.New(policy, callAuditor{s}, s.upstreams, upstreamRecords, snapshot, upstreamCatalog{s}.ListChanged, s.cache, s.auth.Keys())
+	recordTools := func(ctx context.Context, listed *catalog.Slice) error { return s.clientLists.Record(ctx, listed) }
+	s.dispatcher = dispatch.New(policy, callAuditor{s}, s.upstreams, upstreamRecords, snapshot, upstreamCatalog{s}.ListChanged, recordTools, s.cache, s.auth.Keys())
 }
 
 // buildRouter creates the router, and registers the leader task that ends expired sessions through it.

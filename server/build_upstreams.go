@@ -221,6 +221,7 @@ const keysWait = 10 * time.Second
 // buildCatalog creates this node's catalog and registers the leader task that lists upstreams.
 func (s *dataPlane) buildCatalog(self record.Principal) {
 	s.catalog = catalog.New(s.node, s.log)
+	s.clientLists = catalog.NewClientLists(s.node, s.catalog, self)
 	s.registry.MustRegister(s.catalog.Collector())
 	watchers := catalog.NewWatchers(s.node, s.dispatcher.Catalog(), s.catalog, s.mark, catalog.WatchersConfig{
 		Actor: self, Tracer: s.tracer, Metrics: catalog.NewMetrics(s.registry), Logger: s.log,

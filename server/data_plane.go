@@ -97,6 +97,7 @@ type dataPlane struct {
 	callersChanged  chan struct{} // capacity 1; wakes stopEndedProcesses
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams
+	clientLists     *catalog.ClientLists
 	lastSeen        *lastseen.Store
 	outcomes        *problems.Tracker
 	rules           *reload.Table

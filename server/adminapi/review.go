@@ -45,10 +45,14 @@ type JudgeRequest struct {
 	JudgeSpec `body:"json"`
 }
 
-// A JudgeSpec is the body of [JudgeRequest]. It identifies 1 to 1000 definitions by hash.
+// A JudgeSpec is the body of [JudgeRequest]. It identifies 1 to 1000 definitions by hash, or sets Forget.
 type JudgeSpec struct {
 	Approve []string `cbor:"11,keyasint,omitempty" json:"approve,omitempty" schema:"pattern=^[0-9a-f]{64}$"` // definitions that clients are allowed to use
 	Reject  []string `cbor:"12,keyasint,omitempty" json:"reject,omitempty" schema:"pattern=^[0-9a-f]{64}$"`  // definitions to withhold, regardless of the upstream's Pin
+
+	// Forget deletes the review instead, also if the upstream has been removed. The upstream's current or next
+	// list then counts as its first.
+	Forget bool `cbor:"13,keyasint,omitempty" json:"forget,omitempty"`
 }
 
 func (r *DefinitionsRequest) About() Resource { return one(record.PatternUpstream, r.Alias) }

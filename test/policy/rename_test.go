@@ -22,9 +22,11 @@ var namingRules = []string{
 	"guardrails put rule --on server/billing --when tool.name=='refund' --action block",
 	"auth roles put agent --on * --except billing__refund",
 	"tools hide billing__refund",
+	"limits put rule --limit 0 --window 1m --on billing__refund",
+	"tools reject billing refund",
 }
 
-// TestNewNamesEscapeNoRestriction runs random sequences of renames, listings, pins and restarts. After each step,
+// TestNewNamesEscapeNoRestriction runs random sequences of renames, listings, pins, removals and restarts. After each step,
 // a user tries to refund at every node and endpoint.
 func TestNewNamesEscapeNoRestriction(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
@@ -53,7 +55,7 @@ func runRenames(t *testing.T, rule string, random *rand.Rand) {
 		billing.Rename(name, "amount")
 	}
 	for step := range renameSteps {
-		switch node := random.IntN(len(c.Nodes)); random.IntN(6) {
+		switch node := random.IntN(len(c.Nodes)); random.IntN(8) {
 		case 0, 1:
 			rename(step)
 		case 2:
@@ -66,6 +68,12 @@ func runRenames(t *testing.T, rule string, random *rand.Rand) {
 		case 5:
 			t.Log("a node restarts")
 			c.StopAndStart(node)
+		case 6:
+			t.Log("the server is removed and added")
+			c.MustAll("upstreams rm billing --yes", "upstreams add billing "+address)
+		case 7:
+			t.Log("the pin is off for one listing")
+			c.MustAll("upstreams set billing --pin off --yes", "upstreams refresh billing", "upstreams set billing --pin report")
 		}
 		for _, delay := range []time.Duration{0, settlingTime} {
 			time.Sleep(delay)

@@ -74,9 +74,12 @@ func (d *Dispatcher) withLikelyCause(v *catalog.View, m *exchange.Message, what 
 // withheldForApproval returns the text to append to the error for an unknown tool if tools of the upstream alias
 // can need an approval. It is the same for every name, and only for a client that can use the upstream.
 func (d *Dispatcher) withheldForApproval(q *exchange.Request, alias string) string {
-	s, listed := d.snapshot().All.Slice(alias)
+	s, listed := d.snapshot().Reviewed(alias)
 	if !listed || !s.DeniesUnlisted() && len(s.Waiting()) == 0 || !VisibilityOf(d.access.Now(), &q.Caller, "").Reaches(alias) {
 		return ""
+	}
+	if q.Process != "" {
+		return "; if it is new or has changed, run: mcpraft tools review " + alias
 	}
 	return "; if it is new or has changed, ask an administrator to run: mcpraft upstreams refresh " + alias + " && mcpraft tools review " + alias +
 		"; if only some users or sessions have it, upstream " + alias + " needs --pin off"

@@ -66,7 +66,7 @@ func (d *Dispatcher) sendRound(ctx context.Context, by upstream.Caller, t *Targe
 		answer = markRepeat(answer, c.repeats)
 	}
 	if err == nil {
-		answer, err = d.filterList(ctx, t, answer)
+		answer, err = d.filterList(ctx, by, t, answer)
 	}
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (d *Dispatcher) resume(ctx context.Context, by upstream.Caller, t *Target, 
 	if c.enter(ended); t.of == nil { // only the sender of a call can send its next round
 		d.recordApart(&by, t.server, method, &c.history)
 	} else if err == nil {
-		answer, err = d.filterList(ctx, t, answer)
+		answer, err = d.filterList(ctx, by, t, answer)
 	}
 	if err != nil {
 		return nil, err

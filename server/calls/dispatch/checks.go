@@ -59,7 +59,7 @@ func (d *Dispatcher) checkTarget(t *Target, act *access.Act, absent func() error
 	for _, check := range targetChecks {
 		switch check {
 		case CheckOffered:
-			if d.hides(t.kind, t.server, t.item, nil) {
+			if d.hides(t.kind, t.server, t.item, t.privateDefinition()) {
 				return exchange.Deny(exchange.DeniedHidden, absent())
 			}
 		case CheckRoles:

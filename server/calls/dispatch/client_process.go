@@ -22,6 +22,10 @@ import (
 // tools. Rules still need the hints and the schema of a tool, so each process has a private listing. It is
 // fetched before the first request that needs it, and again after the client may have seen another list.
 
+// A ToolRecorder adds the tools of a client's process to the review of their upstream. It is implemented by
+// catalog.ClientLists.Record.
+type ToolRecorder func(context.Context, *catalog.Slice) error
+
 type processKey struct {
 	server, id string
 	user       record.Principal
@@ -152,8 +156,40 @@ func (d *Dispatcher) ListProcess(ctx context.Context, by upstream.Caller, method
 	case err != nil:
 		return err
 	}
+	if kind == catalog.Tool && list.slice != nil {
+		if err := d.recordTools(ctx, list.slice); err != nil {
+			return err
+		}
+	}
 	l.of(what).Store(list)
 	return nil
+}
+
+// recordClientList records the tools of a client's process if answer is the first page of its tool list. It
+// requests the other pages itself, because the client may not.
+func (d *Dispatcher) recordClientList(ctx context.Context, by upstream.Caller, t *Target, answer *mcp.Message) error {
+	if t.request.Method() != mcp.ToolsList || mcp.Field(t.request.Params(), "cursor") != nil {
+		return nil
+	}
+	listed, _ := catalog.ListPrivately(ctx, t.server, catalog.Tool, by.Modern, func(ctx context.Context, method string, params []byte) ([]byte, error) {
+		if params == nil {
+			return answer.Result(), nil
+		}
+		return lister{d, by}.Request(ctx, t.server, method, params)
+	})
+	if listed == nil { // ListProcess tries again before a call
+		return nil
+	}
+	return d.recordTools(ctx, listed)
+}
+
+// privateDefinition returns t's tool as the client's own process lists it, or nil if t has no such process.
+// Another process can have given the catalog another definition.
+func (t *Target) privateDefinition() []byte {
+	if !t.of.Private {
+		return nil
+	}
+	return t.definition()
 }
 
 // fetchPrivately requests one list of the client's process. It returns nil and no error if the process responds

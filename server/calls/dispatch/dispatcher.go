@@ -92,15 +92,16 @@ func (p *Policy) Access() *access.Access { return p.access }
 // names. It is safe for concurrent use.
 type Dispatcher struct {
 	Policy
-	audit     Auditor
-	upstreams Upstreams
-	lookup    func(alias string) (record.Upstream, error) // Records.Get
-	local     func(alias string) (record.Upstream, error) // Records.Local
-	snapshot  func() *catalog.Snapshot
-	cache     *cache.Cache
-	envelopes *requeststate.Sealer
-	claims    *task.Claims
-	listings  privateListings
+	audit       Auditor
+	upstreams   Upstreams
+	lookup      func(alias string) (record.Upstream, error) // Records.Get
+	local       func(alias string) (record.Upstream, error) // Records.Local
+	snapshot    func() *catalog.Snapshot
+	cache       *cache.Cache
+	envelopes   *requeststate.Sealer
+	claims      *task.Claims
+	listings    privateListings
+	recordTools ToolRecorder
 
 	// hides reports whether an item, given by its upstream name, is hidden from all clients. raw is the
 	// item's listed definition, or nil if a client named the item.
@@ -108,10 +109,11 @@ type Dispatcher struct {
 }
 
 // New returns a Dispatcher. snapshot returns the current catalog, and listChanged has an upstream listed again
-// without blocking. keys seals the request states of upstreams.
-func New(policy Policy, audit Auditor, upstreams Upstreams, records Records, snapshot func() *catalog.Snapshot, listChanged func(alias, method string), responses *cache.Cache, keys requeststate.Keys) *Dispatcher {
+// without blocking. recordTools receives the lists of clients' processes. keys seals the request states of upstreams.
+func New(policy Policy, audit Auditor, upstreams Upstreams, records Records, snapshot func() *catalog.Snapshot, listChanged func(alias, method string), recordTools ToolRecorder, responses *cache.Cache, keys requeststate.Keys) *Dispatcher {
 	return &Dispatcher{
 		Policy: policy, audit: audit, upstreams: upstreams, lookup: records.Get, local: records.Local, snapshot: snapshot, cache: responses, envelopes: requeststate.New(keys),
+		recordTools: recordTools,
 		hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
 			now := snapshot()
 			hidden := now.Hides(what, alias, name, raw)
@@ -166,7 +168,7 @@ func (d *Dispatcher) Open(ctx context.Context, by upstream.Caller, t *Target) (o
 
 // filterList removes the items that are hidden from the client from a list response, and applies
 // the overrides. Other responses are returned unchanged.
-func (d *Dispatcher) filterList(ctx context.Context, t *Target, answer *mcp.Message) (*mcp.Message, error) {
+func (d *Dispatcher) filterList(ctx context.Context, by upstream.Caller, t *Target, answer *mcp.Message) (*mcp.Message, error) {
 	switch t.request.Method() {
 	case mcp.SkillsGet:
 		return d.filterSkill(ctx, t, answer)
@@ -179,6 +181,9 @@ func (d *Dispatcher) filterList(ctx context.Context, t *Target, answer *mcp.Mess
 	}
 	if t.of.Request.Process != "" {
 		d.listings.invalidate(t.of.Request)
+		if err := d.recordClientList(ctx, by, t, answer); err != nil {
+			return nil, err
+		}
 	}
 	ticket, err := d.gate.Enter(ctx) // the configuration may have been switched during the call
 	if err != nil {

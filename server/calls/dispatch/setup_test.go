@@ -34,7 +34,7 @@ func newDispatcher(t *testing.T, upstreams Upstreams, lookup records, rules *acc
 		guardrails := guardrail.New(n, n, struct{ guardrail.Upstreams }{}, nil, nil, nil, guardrail.Config{})
 		approvals := approval.New(n, noClaims{}, nil, handoffs, nil, nil, approval.Config{})
 		responses := cache.New(n, n.Name, cluster.Keys{}, lookup, func(string) uint64 { return 0 }, nil, cache.Config{})
-		d = New(NewPolicy(gate, rules, nil, limits, guardrails, approvals), noAudit{}, upstreams, lookup, catalog.New(n, nil).Now, func(_, _ string) {}, responses, cluster.Keys{})
+		d = New(NewPolicy(gate, rules, nil, limits, guardrails, approvals), noAudit{}, upstreams, lookup, catalog.New(n, nil).Now, func(_, _ string) {}, func(context.Context, *catalog.Slice) error { return nil }, responses, cluster.Keys{})
 	})
 	return d
 }

@@ -42,7 +42,7 @@ func newRouter(n *cluster.Node, sessions *session.Sessions, upstreams dispatch.U
 	approvals := approval.New(n, noClaims{}, nil, handoffs, nil, nil, approval.Config{})
 	responses := cache.New(n, n.Name, cluster.Keys{}, lookup, func(string) uint64 { return 0 }, nil, cache.Config{})
 	policy := dispatch.NewPolicy(gate, rules, nil, limits, guardrails, approvals)
-	dispatcher := dispatch.New(policy, quietHost{}, upstreams, lookup, lists.Now, func(_, _ string) {}, responses, cluster.Keys{})
+	dispatcher := dispatch.New(policy, quietHost{}, upstreams, lookup, lists.Now, func(_, _ string) {}, func(context.Context, *catalog.Slice) error { return nil }, responses, cluster.Keys{})
 	tasks := task.New(n, noClaims{}, record.TaskOwner{Node: n.Name, Process: record.ID{1}}, actor, task.Config{})
 	return New(dispatcher, sessions, lists, tasks, handoffs, cluster.Keys{}, quietHost{}, Config{})
 }

@@ -127,10 +127,18 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 		warn(adminapi.ProblemUpstreamOverride, next,
 			fmt.Sprintf("has tools that an override withholds (%d), such as %s", c.OverrideWithholds, t.Name), "%s", t.Reason)
 	}
-	if len(e.Waiting) > 0 {
+	waiting := len(e.Waiting)
+	var first string
+	if waiting > 0 {
+		first = e.Waiting[0]
+	} else if u.LastSeen != nil {
+		waiting = int(u.LastSeen.Waiting)
+		first = u.LastSeen.FirstWaiting
+	}
+	if waiting > 0 {
 		lead := fmt.Sprintf("Read the changes with mcpraft tools review %s, and update the rules that should apply. Then", u.Alias)
-		next := callcause.Run(lead, "mcpraft tools approve "+u.Alias+" "+shell.Operands(e.Waiting[0]))
-		warn(adminapi.ProblemUpstreamReview, next, "needs review", "tools wait for approval (%d), such as %s, because a rule could miss a new name or a lost argument", len(e.Waiting), e.Waiting[0])
+		next := callcause.Run(lead, "mcpraft tools approve "+u.Alias+" "+shell.Operands(first))
+		warn(adminapi.ProblemUpstreamReview, next, "needs review", "tools wait for approval (%d), such as %s, because their changes could escape a rule or a rejection", waiting, first)
 	} else if n := c.Unapproved; n > 0 { // a rejected definition stays held, but has had its review
 		warn(adminapi.ProblemUpstreamReview, callcause.Run("To review them,", "mcpraft tools review "+u.Alias), "needs review", "new or changed definitions (%d)", n)
 		if c.Held == 0 { // they are already in use

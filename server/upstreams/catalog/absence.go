@@ -87,6 +87,9 @@ func (e *Snapshot) toolAbsence(s *Slice, on record.Pattern, hidden bool, outage 
 	if rule := e.Hidden(on.Server, on.Name); rule != nil {
 		return Absence{Reason: HiddenByRule, Rule: rule}
 	}
+	if recorded := e.All.inClients[on.Server]; hidden && recorded != nil && recorded.Tool(on.Name) != nil {
+		s = recorded
+	}
 	if s == nil {
 		return Absence{Reason: outage}
 	}

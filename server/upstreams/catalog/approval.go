@@ -16,16 +16,26 @@ import (
 // An error of kind fault.Precondition means that the upstream no longer lists a reviewed
 // definition. fault.Fenced means that s does not match state; retry with a newer slice.
 func (s *Slice) Judge(state *fsm.View, approve, reject []Hash) (next record.Review, texts []record.ListItem, err error) {
-	listed, err := state.Slice(0, record.SliceID{Alias: s.Alias})
+	u, err := state.Upstream(0, s.Alias)
 	if err != nil {
 		return next, nil, err
 	}
-	r, err := state.Review(0, s.Alias)
+	h, err := readHistory(state, &u)
 	if err != nil {
 		return next, nil, err
 	}
+	listed := h.current
+	r := h.review
+	r.History = record.ToolHistory{} // the state machine retains it
 	if r.Revision != s.reviewed || listed.Generation != s.Generation {
 		return next, nil, fault.New(fault.Fenced, "the lists of upstream %s have just changed; try again", s.Alias)
+	}
+	if s.pin == record.PinOff { // it serves every definition, but has not approved them
+		s = new(*s)
+		s.pin = record.PinReport
+		if err := s.applyReview(state, &r, nil, nil); err != nil {
+			return next, nil, err
+		}
 	}
 	opinions := s.opinions()
 	known := make(map[Hash]bool, len(opinions))
@@ -40,10 +50,13 @@ func (s *Slice) Judge(state *fsm.View, approve, reject []Hash) (next record.Revi
 	}
 	r.Rejected = with(without(r.Rejected, approve), reject)
 	r.Approved = without(r.Approved, reject)
-	if len(r.Rejected) > record.MaxReviewed { // drop unlisted ones; if they return, the pin holds or reports them
+	if state.Meta().ClusterVersion >= fsm.LastingReviewsSince {
+		r.RejectedTools = decideTools(r.RejectedTools, opinions, approve, reject)
+	}
+	if len(r.Rejected) > record.MaxReviewed { // drop unlisted ones; RejectedTools still holds the tools among them
 		r.Rejected = slices.DeleteFunc(r.Rejected, func(h []byte) bool { return !known[Hash(h)] })
 	}
-	if n := len(r.Rejected); n > record.MaxReviewed {
+	if n := max(len(r.Rejected), len(r.RejectedTools)); n > record.MaxReviewed {
 		return next, nil, fault.New(fault.Quota, "%d rejected definitions of upstream %s exceed the limit of %d", n, s.Alias, record.MaxReviewed).
 			WithHint("hide unneeded tools: mcpraft tools hide --server %s", s.Alias)
 	}
@@ -65,6 +78,23 @@ func (s *Slice) Judge(state *fsm.View, approve, reject []Hash) (next record.Revi
 		texts, r.Seen = nil, &record.Seen{Generation: listed.Generation, Pages: listed.Pages}
 	}
 	return r, texts, nil
+}
+
+// decideTools returns record.Review.RejectedTools after the given decisions.
+func decideTools(rejected []uint32, opinions []Opinion, approve, reject []Hash) []uint32 {
+	rejected = slices.Clone(rejected)
+	for _, o := range opinions {
+		isRejected := slices.Contains(reject, o.Hash)
+		if o.Kind != Tool || !isRejected && !slices.Contains(approve, o.Hash) {
+			continue
+		}
+		id := waitingID(o.Name)
+		rejected = slices.DeleteFunc(rejected, func(other uint32) bool { return other == id })
+		if isRejected {
+			rejected = append(rejected, id)
+		}
+	}
+	return rejected
 }
 
 // approvedTexts returns, in order, the latest approved text of each listed item. It also returns

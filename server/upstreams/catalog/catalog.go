@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"reflect"
 	"strings"
 	"sync"
@@ -100,7 +101,7 @@ func (c *Catalog) Changed(changes []fsm.Change) {
 			c.all = true
 		case fsm.ChangedUpstream, fsm.ChangedSlice, fsm.ChangedReview:
 			c.dirty[aliasOf(&changes[i])] = true
-		case fsm.ChangedVirtual, fsm.ChangedHidden, fsm.ChangedRole, fsm.ChangedObject: // every load rereads these
+		case fsm.ChangedVirtual, fsm.ChangedHidden, fsm.ChangedRole, fsm.ChangedObject, fsm.ChangedLimit: // every load rereads these
 		default:
 			continue
 		}
@@ -236,6 +237,7 @@ func readView(state *fsm.View, old *View, all bool, dirty map[string]bool) (*Vie
 		return old, nil
 	}
 	var list, disabled []*Slice
+	inClients := make(map[string]*Slice)
 	if all {
 		dirty = make(map[string]bool)
 		for u, err := range state.Upstreams(0, "") {
@@ -251,14 +253,18 @@ func readView(state *fsm.View, old *View, all bool, dirty map[string]bool) (*Vie
 			}
 		}
 		disabled = filtered(old.disabled, func(s *Slice) bool { return !dirty[s.Alias] })
+		maps.Copy(inClients, old.inClients)
 	}
 	for alias := range dirty { // order: NewView sorts
-		s, err := readSlice(state, alias, &rules, old.slices[alias])
+		delete(inClients, alias)
+		s, err := readSlice(state, alias, &rules, old.reviewed(alias))
 		if err != nil {
 			return nil, err
 		}
 		switch {
 		case s == nil:
+		case s.inClients:
+			inClients[alias] = s
 		case !s.disabled:
 			list = append(list, s)
 		default:
@@ -267,6 +273,7 @@ func readView(state *fsm.View, old *View, all bool, dirty map[string]bool) (*Vie
 	}
 	v := NewView(list...)
 	v.restrictions = rules
+	v.inClients = inClients
 	v.disabled, v.disabledApps = disabled, filtered(disabled, func(s *Slice) bool { return s.appNames != nil })
 	return v, nil
 }
@@ -275,26 +282,17 @@ func readView(state *fsm.View, old *View, all bool, dirty map[string]bool) (*Vie
 // unchanged parts of old, which may be nil.
 func readSlice(state *fsm.View, alias string, rules *toolrules.Restrictions, old *Slice) (*Slice, error) {
 	u, err := state.Upstream(0, alias)
-	if fault.Of(err) == fault.NotFound || u.Transport == record.TransportClient { // a listing is from before it moved there
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	r, err := state.Slice(0, record.SliceID{Alias: alias})
-	if fault.Of(err) == fault.NotFound && (u.Pin == record.PinEverything || u.WithholdIncompatible) {
-		r, err = record.Slice{ID: record.SliceID{Alias: alias}}, nil // both apply before the first listing
-	}
 	if fault.Of(err) == fault.NotFound {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	review, err := state.Review(0, alias)
+	h, err := readHistory(state, &u)
 	if err != nil {
 		return nil, err
 	}
+	r := &h.current
 	sameItems := old != nil && old.Generation == r.Generation && record.SameOverrides(old.overrides, u.Overrides)
 	var items *[kinds][]*Item
 	if sameItems {
@@ -304,21 +302,46 @@ func readSlice(state *fsm.View, alias string, rules *toolrules.Restrictions, old
 		if err != nil {
 			return nil, err
 		}
-		items = newItems(&r, stored, u.Overrides)
+		items = newItems(r, stored, u.Overrides)
 	}
-	var tools []string
+	var latest []record.ListItem
 	for _, i := range items[Tool] {
-		tools = append(tools, i.Name)
+		latest = append(latest, record.ListItem{Kind: Tool, Name: i.Name, Raw: i.Raw})
 	}
-	guard := guardOf(rules, u.Pin, &r, &review, tools)
+	neverListed := len(r.Digest) == 0
+	if neverListed {
+		latest = h.latestItems(state)
+	}
+	var guard *toolrules.Guard
+	if u.Pin != record.PinOff {
+		guard = h.guard(rules, latest)
+	}
+	if guard != nil && neverListed { // any tool can have changed since the retained listing
+		guard.Names = true
+	}
+	pinned := u.Pin == record.PinEverything || u.Pin == record.PinChanges && h.review.Seen != nil
+	rejects := u.Pin != record.PinOff && len(h.review.Rejected) > 0
+	appliesBeforeListing := pinned || rejects || guard != nil || u.WithholdIncompatible
+	if !h.exists && !appliesBeforeListing {
+		return nil, nil
+	}
+	inClients := u.Transport == record.TransportClient
 	sameRules := sameItems && old.pin == u.Pin && old.withholding == u.WithholdIncompatible && reflect.DeepEqual(old.guard, guard)
-	if sameRules && old.Revision == r.Revision && old.reviewed == review.Revision && !u.Disabled {
+	sameRecords := sameRules && old.Revision == r.Revision && old.reviewed == h.review.Revision && old.inClients == inClients
+	if sameRecords && !u.Disabled && !old.disabled {
 		return old, nil
 	}
-	s := newSlice(&r, items)
-	s.Registered, s.reviewed, s.pin, s.disabled = timeOf(u.Created), review.Revision, u.Pin, u.Disabled
-	s.withholding, s.overrides, s.guard = u.WithholdIncompatible, u.Overrides, guard
-	return s, s.applyReview(state, &review, r.Waiting, old)
+	s := newSlice(r, items)
+	s.Registered = timeOf(u.Created)
+	s.reviewed = h.review.Revision
+	s.pin = u.Pin
+	s.disabled = u.Disabled
+	s.inClients = inClients
+	s.withholding = u.WithholdIncompatible
+	s.overrides = u.Overrides
+	s.guard = guard
+	h.review.RejectedTools = h.rejectedTools(latest)
+	return s, s.applyReview(state, &h.review, h.latest.Waiting, old)
 }
 
 // readItems returns the items in one generation of a slice.

@@ -72,6 +72,8 @@
 // purpose rather than copied. Unchanged upstreams and byte-identical items are not compared.
 //
 // In every mode but PinOff, a tool is also held if it could escape a restriction by a new name or a lost
-// argument. The leader marks such tools in each listing (waiting.go). A node that sees an unannounced
-// change in a client's list has the leader list the upstream again (sighting.go).
+// argument, or a rejection by any change. The leader finds such tools in each listing (waiting.go), also
+// in PinOff. The review stores them, and outlasts its upstream (history.go, retained_reviews.go). A node
+// that sees an unannounced change in a client's list has the leader list the upstream again (sighting.go).
+// For an upstream that runs in its clients, the node records the lists of their processes (client_lists.go).
 package catalog

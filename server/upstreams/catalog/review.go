@@ -21,6 +21,8 @@ type verdict struct {
 	listed   map[itemName]hashedItem
 	held     *Slice // the slice reduced to its held items; nil if none
 
+	rejectedTools []uint32 // see record.Review
+
 	sightings sightings // the only part that changes
 }
 
@@ -41,8 +43,8 @@ func (v *verdict) awaitsReview(h Hash) bool { return !v.approved[h] && !v.reject
 // mayHold reports whether the pin or a rejection could hold any definition, listed or not.
 func (v *verdict) mayHold() bool { return v.strict || len(v.rejected) > 0 }
 
-// applyReview computes s.verdict from the review r and record.Slice.Waiting. It reuses the unchanged
-// parts of old, which may be nil.
+// applyReview computes s.verdict from the review r and record.Slice.Waiting. r.RejectedTools must be complete.
+// It reuses the unchanged parts of old, which may be nil.
 func (s *Slice) applyReview(state *fsm.View, r *record.Review, waiting []uint32, old *Slice) error {
 	same := s.isSeen(r)
 	if s.pin == record.PinOff || same && s.pin == record.PinReport && len(r.Rejected) == 0 && s.guard == nil {
@@ -51,7 +53,9 @@ func (s *Slice) applyReview(state *fsm.View, r *record.Review, waiting []uint32,
 	v := &verdict{
 		strict:   s.pin == record.PinEverything || s.pin == record.PinChanges && r.Seen != nil,
 		approved: hashes(r.Approved), rejected: hashes(r.Rejected), waiting: make(map[Hash]bool), listed: make(map[itemName]hashedItem),
+		rejectedTools: r.RejectedTools,
 	}
+	waiting = slices.Concat(waiting, r.RejectedTools)
 	for _, k := range AllKinds() {
 		for _, i := range s.items[k] {
 			one := hashedItem{Item: i}

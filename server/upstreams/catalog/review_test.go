@@ -83,7 +83,9 @@ func (s *story) held(t *testing.T, alias string) string {
 func (s *story) judge(t *testing.T, alias string, approve, reject []string) {
 	t.Helper()
 	var hashes [2][]Hash
-	for _, i := range s.slice(t, alias).Items(Tool) {
+	synctest.Wait()
+	listing, _ := s.nodes[0].Now().Reviewed(alias)
+	for _, i := range listing.Items(Tool) {
 		for n, names := range [][]string{approve, reject} {
 			if slices.Contains(names, i.Name) {
 				hashes[n] = append(hashes[n], HashOf(Tool, i.Raw))
@@ -95,7 +97,7 @@ func (s *story) judge(t *testing.T, alias string, approve, reject []string) {
 		t.Fatal(err)
 	}
 	defer view.Close()
-	next, texts, err := s.slice(t, alias).Judge(view, hashes[0], hashes[1])
+	next, texts, err := listing.Judge(view, hashes[0], hashes[1])
 	if err != nil {
 		t.Fatal(err)
 	}

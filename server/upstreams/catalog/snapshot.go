@@ -80,15 +80,29 @@ func (e *Snapshot) Hidden(alias, tool string) *record.HidingRule {
 	return e.hiding.RuleFor(record.NameLookup(e.ListedName).Tool(alias, tool))
 }
 
+// Reviewed returns the listing that the review of an upstream applies to. Unlike View.Slice, it includes the
+// upstreams that run in their clients.
+func (e *Snapshot) Reviewed(alias string) (*Slice, bool) {
+	s := e.All.reviewed(alias)
+	return s, s != nil
+}
+
+func (v *View) reviewed(alias string) *Slice {
+	if s := v.slices[alias]; s != nil {
+		return s
+	}
+	return v.inClients[alias]
+}
+
 // Held reports whether an item is withheld from clients until its definition is approved.
 func (e *Snapshot) Held(i *Item) bool {
-	s := e.All.slices[i.Alias]
+	s := e.All.reviewed(i.Alias)
 	return s != nil && s.Holds(i)
 }
 
 // AwaitsReview reports whether the definition of an item is neither approved nor rejected.
 func (e *Snapshot) AwaitsReview(i *Item) bool {
-	s := e.All.slices[i.Alias]
+	s := e.All.reviewed(i.Alias)
 	one, ok := s.hashedItems(itemName{i.Kind, i.Name})
 	return ok && s.verdict.awaitsReview(one.hash)
 }
@@ -96,8 +110,10 @@ func (e *Snapshot) AwaitsReview(i *Item) bool {
 // Hides reports whether an item is hidden from clients or held. name is the upstream's name for it.
 // raw is the item as listed, or nil if a call only refers to it by name.
 func (e *Snapshot) Hides(what record.PatternKind, alias, name string, raw []byte) bool {
-	s := e.All.slices[alias]
+	s := e.All.reviewed(alias)
 	switch {
+	case s != nil && s.inClients && what != record.PatternTool: // only their tools are recorded
+		return false
 	case what == record.PatternTool && (e.Hidden(alias, name) != nil || s.withholdsNamed(name, raw) || s.overrideWithholds(name) || s.guards(name, raw)):
 		return true
 	case s == nil || s.verdict == nil || !s.verdict.mayHold():

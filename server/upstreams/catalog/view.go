@@ -51,7 +51,8 @@ type Slice struct {
 	mirrored  map[string][]mcp.HeaderParam // arguments to mirror in headers, by the upstream's tool name
 	appNames  map[string]bool              // upstream names of the tools that a view can call, including filtered tools
 	skills    bool                         // see ServesSkills
-	disabled  bool                         // only in View.disabled and View.disabledApps
+	disabled  bool                         // only in View.disabled, View.disabledApps and View.inClients
+	inClients bool                         // only in View.inClients
 
 	withholding bool                  // incompatible tools are hidden
 	overrides   []record.ToolOverride // already applied to items
@@ -190,6 +191,7 @@ type View struct {
 	disabled     []*Slice // the last listings of all disabled upstreams; only in Snapshot.All
 
 	restrictions toolrules.Restrictions // from which the slices have their guards; only in Snapshot.All
+	inClients    map[string]*Slice      // the recorded tools of the upstreams that run in their clients; only in Snapshot.All
 
 	words func() *wordsearch.List // search list of the tools, in list order; built on first use
 

@@ -16,56 +16,67 @@ import (
 // waitingID returns the entry for a tool in record.Slice.Waiting.
 func waitingID(tool string) uint32 { return crc32.ChecksumIEEE([]byte(tool)) }
 
-// guardOf returns the restrictions that the tools of the listing r could escape, or nil. The first tools that an
-// upstream lists cannot have replaced any.
-func guardOf(rules *toolrules.Restrictions, pin string, r *record.Slice, review *record.Review, tools []string) *toolrules.Guard {
-	if pin == record.PinOff || len(tools) == 0 && review.Seen == nil {
-		return nil
-	}
-	return rules.Guard(r.ID.Alias, slices.Concat(tools, r.Removed), len(r.Waiting) > 0)
+// A comparison is the result of comparing a new list of tools with the history of its upstream.
+type comparison struct {
+	waiting  []uint32 // the tools that need an approval, including absent tools that still do
+	depended []uint32 // the absent tools that a condition depended on; any later name can be their replacement
+	rejected []uint32 // for fsm.SwapSlice.RejectedTools
 }
 
-// waitingTools returns the value of record.Slice.Waiting for the listing that replaces old. former and listed hold
-// the items of the two listings. A tool that was in use before a restriction existed does not wait.
-// A tool that has gone keeps an entry if it was waiting or a condition depended on it, because any later name can
-// be its replacement.
-func waitingTools(view *fsm.View, pin string, old *record.Slice, former, listed []record.ListItem) (waiting []uint32, _ error) {
+// compare finds the tools in listed that could escape a restriction. former holds the items of h.latest.
+// A tool that was in use before a restriction existed does not wait.
+func (h *history) compare(view *fsm.View, former, listed []record.ListItem) (comparison, error) {
+	var c comparison
+	if view.Meta().ClusterVersion >= fsm.LastingReviewsSince {
+		c.rejected = h.rejectedTools(slices.Concat(former, listed))[len(h.review.RejectedTools):]
+	}
 	rules, err := toolrules.ReadRestrictions(view)
 	if err != nil {
-		return nil, err
+		return c, err
 	}
-	review, err := view.Review(0, old.ID.Alias)
-	guard := guardOf(&rules, pin, old, &review, toolNames(former))
-	if err != nil || guard == nil {
-		return nil, err
+	guard := h.guard(&rules, former)
+	if guard == nil {
+		return c, nil
 	}
-	approved, _ := seenItems(view, &review) // if they are damaged, more tools wait
-	known, waits, gone := make(map[string][]byte), make(map[uint32]bool), make(map[uint32]bool)
-	for _, id := range old.Waiting {
-		waits[id], gone[id] = true, true
-	}
+	approved, _ := seenItems(view, &h.review) // if they are damaged, more tools wait
+	known := make(map[string][]byte)
 	for _, i := range toolsIn(approved) {
 		known[i.Name] = i.Raw
 	}
+	waits := make(map[uint32]bool)
+	for _, id := range h.latest.Waiting {
+		waits[id] = true
+	}
+	depended := make(map[uint32]bool)
 	for _, i := range toolsIn(former) {
 		id := waitingID(i.Name)
-		waits[id] = waits[id] && HashOf(Tool, i.Raw) != HashOf(Tool, known[i.Name])
-		gone[id] = waits[id] || guard.Mentions(i.Name) || losesArgument(guard, i.Name, i.Raw, nil)
+		if waits[id] && HashOf(Tool, i.Raw) == HashOf(Tool, known[i.Name]) {
+			delete(waits, id)
+		}
+		if !waits[id] && (guard.Mentions(i.Name) || losesArgument(guard, i.Name, i.Raw, nil)) {
+			depended[id] = true
+		}
 		known[i.Name] = i.Raw
 	}
+	absent := maps.Clone(waits)
 	for _, name := range toolNames(listed) {
-		gone[waitingID(name)] = false
+		delete(absent, waitingID(name))
+		delete(depended, waitingID(name))
 	}
-	maps.DeleteFunc(gone, func(_ uint32, isGone bool) bool { return !isGone })
+	newNamesWait := guard.Names || len(absent) > 0 || len(depended) > 0
 	for _, i := range toolsIn(listed) {
-		before, ok := known[i.Name]
-		if waits[waitingID(i.Name)] || !ok && (guard.Names || len(gone) > 0) || losesArgument(guard, i.Name, before, i.Raw) {
-			waiting = append(waiting, waitingID(i.Name))
+		before, isKnown := known[i.Name]
+		if waits[waitingID(i.Name)] || !isKnown && newNamesWait || losesArgument(guard, i.Name, before, i.Raw) {
+			c.waiting = append(c.waiting, waitingID(i.Name))
 		}
 	}
-	waiting = append(waiting, slices.Sorted(maps.Keys(gone))...)
-	return waiting[:min(len(waiting), record.MaxSliceItems)], nil
+	c.waiting = append(c.waiting, slices.Sorted(maps.Keys(absent))...)
+	c.depended = slices.Sorted(maps.Keys(depended))
+	return c, nil
 }
+
+// boundedWaiting returns ids within the limit of record.Slice.Waiting. The listed tools come first, and always fit.
+func boundedWaiting(ids []uint32) []uint32 { return ids[:min(len(ids), record.MaxSliceItems)] }
 
 func toolsIn(items []record.ListItem) []record.ListItem {
 	return slices.DeleteFunc(slices.Clone(items), func(i record.ListItem) bool { return i.Kind != Tool })
@@ -119,7 +130,17 @@ func (s *Slice) guards(name string, raw []byte) bool {
 	if !ok {
 		return s.guard.Names
 	}
-	return s.verdict.waits(one.hash) || raw != nil && losesArgument(s.guard, name, one.Raw, raw)
+	if s.verdict.waits(one.hash) {
+		return true
+	}
+	if raw == nil || bytes.Equal(raw, one.Raw) {
+		return false
+	}
+	wasRejected := slices.Contains(s.verdict.rejectedTools, waitingID(name))
+	if !wasRejected && !losesArgument(s.guard, name, one.Raw, raw) {
+		return false
+	}
+	return !s.verdict.approved[HashOf(Tool, Mend(Tool, raw, s.Modern))]
 }
 
 // DeniesUnlisted reports whether calls to tools that s lacks are denied.

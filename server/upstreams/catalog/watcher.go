@@ -316,10 +316,11 @@ func (w *watcher) write(ctx context.Context, l *listing) error {
 			return err
 		}
 	}
-	if err := w.compareTools(ctx, old, l); err != nil {
+	swap := &fsm.SwapSlice{Slice: l.slice, Announce: announce}
+	if err := w.compareTools(ctx, swap, l.items); err != nil {
 		return err
 	}
-	if _, err := w.of.propose(ctx, w.term, &fsm.SwapSlice{Slice: l.slice, Announce: announce}); err != nil {
+	if _, err := w.of.propose(ctx, w.term, swap); err != nil {
 		return err
 	}
 	w.of.c.Metrics.listings.WithLabelValues("written").Inc()
@@ -333,22 +334,32 @@ func (w *watcher) write(ctx context.Context, l *listing) error {
 	return nil
 }
 
-// compareTools sets Removed and Waiting in the record of l, which replaces old.
-func (w *watcher) compareTools(ctx context.Context, old *record.Slice, l *listing) error {
-	if old == nil {
-		return nil
-	}
+// compareTools completes swap with the differences between its items and the upstream's earlier tools.
+func (w *watcher) compareTools(ctx context.Context, swap *fsm.SwapSlice, items []record.ListItem) error {
 	view, _, err := w.of.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
 	defer view.Close()
-	former, _ := readItems(view, old.ID, old.Generation, old.Pages) // a damaged listing must not prevent its replacement
-	if l.slice.Removed, err = toolrules.Removed(view, old, toolNames(former), toolNames(l.items)); err != nil {
+	h, err := readHistory(view, &w.record.Upstream)
+	if err != nil {
 		return err
 	}
-	l.slice.Waiting, err = waitingTools(view, w.record.Pin, old, former, l.items)
-	return err
+	if !h.exists && h.review.Revision == 0 {
+		return nil
+	}
+	former := h.latestItems(view)
+	swap.Slice.Removed, err = toolrules.Removed(view, &h.latest, toolNames(former), toolNames(items))
+	if err != nil {
+		return err
+	}
+	c, err := h.compare(view, former, items)
+	if err != nil {
+		return err
+	}
+	swap.Slice.Waiting = boundedWaiting(slices.Concat(c.waiting, c.depended))
+	swap.RejectedTools = c.rejected
+	return nil
 }
 
 // storedListing returns the stored slice, or nil if it does not exist.
@@ -407,13 +418,16 @@ func Stage(id record.SliceID, items []record.ListItem, propose func(*fsm.StagePa
 
 // drop deletes the pages of a replaced generation. The sweep removes any that remain.
 func (w *watcher) drop(ctx context.Context, old *record.Slice) {
-	var pages []record.PageID
-	for n := range old.Pages {
-		pages = append(pages, record.PageID{Slice: old.ID, Generation: old.Generation, Number: n})
-	}
-	if err := w.of.drop(ctx, w.term, pages); err != nil {
+	if err := w.of.drop(ctx, w.term, pageIDs(old)); err != nil {
 		w.log.Debug("cannot remove pages of the old listing yet", "err", err)
 	}
+}
+
+func pageIDs(s *record.Slice) (pages []record.PageID) {
+	for n := range s.Pages {
+		pages = append(pages, record.PageID{Slice: s.ID, Generation: s.Generation, Number: n})
+	}
+	return pages
 }
 
 // fail records why a listing failed or was incomplete, unless that error is already recorded.

@@ -263,8 +263,11 @@ func (w *Watchers) propose(ctx context.Context, term raftnode.Term, c fsm.Comman
 	return receipt.Outcome, err
 }
 
-// sweep deletes unreferenced pages.
+// sweep deletes excess reviews of removed upstreams, and unreferenced pages.
 func (w *Watchers) sweep(ctx context.Context, term raftnode.Term) error {
+	if err := w.trimReviews(ctx, term, maxRetainedPages); err != nil {
+		return err
+	}
 	loose, err := w.loose(ctx)
 	if err != nil {
 		return err

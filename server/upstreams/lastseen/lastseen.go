@@ -2,7 +2,7 @@
 // that an administrator can see them. Call [Open], and pass the messages of each process to [Store.Watch].
 //
 // The lists are only for display. No rule, catalog or cache may use them, because each process can have other
-// tools. docs/format/client-process.md describes the file.
+// tools. catalog.ClientLists records the tools for reviews. docs/format/client-process.md describes the file.
 package lastseen
 
 import (

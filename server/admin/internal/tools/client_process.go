@@ -11,11 +11,23 @@ import (
 
 // LastSeenOf describes the last tool list of u, or returns nil unless u runs in its clients and has one.
 func (h *Handlers) LastSeenOf(c *operation.Call, snapshot *catalog.Snapshot, u *adminapi.Upstream) *adminapi.LastSeen {
-	l, found := h.LastSeen.Get(u.Alias, u.Created.Time())
-	if !found || u.Transport != record.TransportClient {
+	if u.Transport != record.TransportClient {
 		return nil
 	}
+	l, found := h.LastSeen.Get(u.Alias, u.Created.Time())
 	seen := &adminapi.LastSeen{At: adminapi.TimeOf(l.At)}
+	if recorded, ok := snapshot.Reviewed(u.Alias); ok {
+		if waiting := recorded.Waiting(); len(waiting) > 0 {
+			seen.Waiting = uint32(len(waiting))
+			seen.FirstWaiting = waiting[0]
+		}
+		if !found { // the node has stopped before it saved the list
+			seen.At = adminapi.TimeOf(recorded.Listed)
+		}
+	}
+	if !found && seen.Waiting == 0 {
+		return nil
+	}
 	for _, t := range l.Tools {
 		if snapshot.Hidden(u.Alias, t.Name) == nil {
 			seen.Tools++
@@ -35,7 +47,13 @@ func (h *Handlers) lastSeenTools(snapshot *catalog.Snapshot, u *record.Upstream,
 		for _, seen := range l.Tools {
 			t := adminapi.Tool{Name: u.Alias + "__" + seen.Name, Server: u.Alias, Own: seen.Name, Title: seen.Title, Description: seen.Description}
 			t.Tokens, t.Hidden = (len(seen.Name)+seen.Bytes+tokenBytes-1)/tokenBytes, hiddenBy(snapshot, u.Alias, seen.Name)
-			if t.Name > r.After && containsWords(t.Name, r.Query) && (r.Hidden == nil || *r.Hidden == (t.Hidden != nil)) && !yield(t, nil) {
+			if recorded, ok := snapshot.Reviewed(u.Alias); ok && recorded.Tool(seen.Name) != nil {
+				t.Held = recorded.Holds(recorded.Tool(seen.Name))
+				t.Unapproved = snapshot.AwaitsReview(recorded.Tool(seen.Name))
+			}
+			hidden := t.Hidden != nil || t.Held
+			matches := t.Name > r.After && containsWords(t.Name, r.Query) && (r.Hidden == nil || *r.Hidden == hidden)
+			if matches && !yield(t, nil) {
 				return
 			}
 		}

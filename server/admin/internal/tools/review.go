@@ -35,7 +35,7 @@ func (h *Handlers) definitions(ctx context.Context, c *operation.Call, r *admina
 	if err != nil {
 		return none, info, err
 	}
-	s, ok := snapshot.All.Slice(r.Alias)
+	s, ok := snapshot.Reviewed(r.Alias)
 	if !ok {
 		return adminapi.Page[adminapi.Definition]{Items: []adminapi.Definition{}}, info, nil
 	}
@@ -93,6 +93,9 @@ func (h *Handlers) reviewDefinitions(ctx context.Context, c *operation.Call, r *
 	if err := operation.RejectOptions(r.WriteOptions, true, true, "the hashes identify the definitions, and the request is idempotent"); err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
+	if r.Forget {
+		return forgetReview(ctx, c, r)
+	}
 	approve, err := hashesOf("approve", r.Approve)
 	reject, also := hashesOf("reject", r.Reject)
 	if err := cmp.Or(err, also); err != nil {
@@ -107,6 +110,25 @@ func (h *Handlers) reviewDefinitions(ctx context.Context, c *operation.Call, r *
 			return receipt, info, err
 		}
 	}
+}
+
+// forgetReview deletes the review of an upstream, which need not exist.
+func forgetReview(ctx context.Context, c *operation.Call, r *adminapi.JudgeRequest) (adminapi.Receipt, adminapi.Info, error) {
+	if len(r.Approve)+len(r.Reject) > 0 {
+		return adminapi.Receipt{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid forget: cannot be used with approve or reject").
+			WithHint("send two requests")
+	}
+	view, info, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return adminapi.Receipt{}, info, err
+	}
+	defer view.Close()
+	old, err := view.Review(0, r.Alias)
+	if err != nil {
+		return adminapi.Receipt{}, info, err
+	}
+	forget := &fsm.ReviewItems{Review: record.Review{Alias: r.Alias}, IfRevision: old.Revision, Forget: true}
+	return c.WriteUnversioned(ctx, r.WriteOptions, r, forget)
 }
 
 // tryReview makes one attempt to record a review against the current listing. It returns
@@ -125,7 +147,7 @@ func (h *Handlers) tryReview(ctx context.Context, c *operation.Call, r *adminapi
 	if _, err := view.Upstream(0, r.Alias); err != nil {
 		return none, info, err
 	}
-	s, ok := snapshot.All.Slice(r.Alias)
+	s, ok := snapshot.Reviewed(r.Alias)
 	if !ok {
 		return none, info, fault.New(fault.Conflict, "nothing to approve or reject: upstream %s is disabled or has never been listed", r.Alias)
 	}

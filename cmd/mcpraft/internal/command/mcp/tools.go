@@ -37,7 +37,7 @@ tools, see mcpraft virtual.`,
 	}
 	cmd.AddCommand(newToolsListCommand(a), newToolsFindCommand(a), newToolsShowCommand(a), newToolsCallCommand(a),
 		newToolsHideCommand(a, true), newToolsHideCommand(a, false), newToolsOverrideCommand(a),
-		newToolsReviewCommand(a), newToolsDecisionCommand(a, true), newToolsDecisionCommand(a, false))
+		newToolsReviewCommand(a), newToolsDecisionCommand(a, true), newToolsDecisionCommand(a, false), newToolsForgetCommand(a))
 	return cmd
 }
 

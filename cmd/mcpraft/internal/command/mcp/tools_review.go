@@ -60,7 +60,6 @@ use. To hold future changes, run: mcpraft upstreams set SERVER --pin changes`,
 						found = append(found, reviewView{server, list})
 					}
 				}
-				a.NoteOmitted(cli.ClientUpstreams(ctx, c, args...))
 				return showReview(a, found)
 			})
 		},
@@ -194,9 +193,9 @@ server has changed a definition again in the meantime, nothing is approved.`,
 				if err != nil {
 					return cli.WithVirtualHint(ctx, c, args[0], err)
 				}
-				if len(list) == 0 && cli.ClientUpstreams(ctx, c, args[0]) != nil {
-					return fault.New(fault.Conflict, "cannot review the definitions of %s: it runs in its clients", args[0]).
-						WithHint("to hide a tool, run: mcpraft tools hide %s__TOOL", args[0])
+				if len(list) == 0 && !all && cli.ClientUpstreams(ctx, c, args[0]) != nil {
+					return fault.New(fault.Conflict, "cannot review the definitions of %s: no client has listed them", args[0]).
+						WithHint("use the server in a client first; to hide a tool now, run: mcpraft tools hide %s__TOOL", args[0])
 				}
 				chosen, read, err := chooseDefinitions(args[0], list, args[1:])
 				if err != nil {
@@ -214,9 +213,9 @@ server has changed a definition again in the meantime, nothing is approved.`,
 	if !approve {
 		cmd.Use, cmd.Short = "reject SERVER [NAME…]", "Reject the current definitions of tools"
 		cmd.Long = `Reject the current definitions of an MCP server's tools, prompts, resources and templates.
-Clients cannot use them, regardless of the server's --pin setting. If the server changes a
-definition again, it counts as new: it is held with --pin changes, and otherwise available to
-clients. To hide a tool regardless of its definition, see tools hide.`
+Clients cannot use them, unless the server has --pin off. Until you approve a rejected tool, its
+later definitions wait for an approval, and so do the server's new tools. To hide a tool
+regardless of its definition, see tools hide.`
 		cmd.Example = `  mcpraft tools reject crm search`
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "apply to everything that tools review shows, except rejected definitions")

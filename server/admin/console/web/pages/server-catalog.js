@@ -27,7 +27,7 @@ const None = ({ server: u, noun }) => html`<${Empty} icon="tool" title="No ${nou
 const ToolsOf = ({ server }) => html`<${ToolList} of=${useAll('/v1/tools', { server: server.alias })} server=${server.alias} runs=${!inClients(server)} empty=${html`<${None} server=${server} noun="tool" />`} />`;
 
 /** @param {Props} props */
-export const Tools = ({ server }) => html`${!inClients(server) && html`<${Review} server=${server} />`}<${ToolsOf} key=${version(server)} server=${server} /><${Overrides} server=${server} />`;
+export const Tools = ({ server }) => html`<${Review} server=${server} /><${ToolsOf} key=${version(server)} server=${server} /><${Overrides} server=${server} />`;
 
 /** @param {Props} props */
 function BusiestTools({ server }) {

@@ -110,7 +110,7 @@ function Summary({ server }) {
 }
 
 const sessionModes = { shared: 'Shared by all clients', per_principal: 'Isolated per user', per_session: 'Isolated per client session', per_call: 'Isolated per call' };
-const reviewModes = { report: 'Changes are reported', changes: 'Changes require review', everything: 'All require review', off: 'Not tracked' };
+const reviewModes = { report: 'Changes are reported', changes: 'Changes require review', everything: 'All require review', off: 'Not reviewed' };
 
 /** @param {Props} props */
 function Details({ server: u }) {
@@ -125,7 +125,7 @@ function Details({ server: u }) {
 		['Authentication', u.secret_ref ? `Node credential ${u.secret_ref}` : authOf(u) === 'credential' ? `Credential ${u.credential}` : authMethods[authOf(u)][0]],
 		['Sessions', inClients(u) ? 'Each client has its own process' : sessionModes[u.session_mode || (u.transport === 'stdio' ? 'shared' : 'per_session')]],
 		['Connection holder', u.holder],
-		['Definitions', reviewModes[inClients(u) ? 'off' : u.pin || 'report']],
+		['Definitions', reviewModes[u.pin || 'report']],
 		['In flight', pool && `${number(pool.in_use)} of ${number(pool.size + pool.max_overflow)} on ${pools.node}`],
 		['Queued', pool && `${number(pool.waiting)}, with ${number(pool.refused)} rejected`],
 		['Connections', pool && plural(pool.connections ?? pool.processes ?? 0, 'open connection')],
