@@ -139,14 +139,39 @@ func TestARevertRejectsWhatItCannotUndo(t *testing.T) {
 	}
 }
 
-func TestARemovedUpstreamDoesNotReturnWithoutItsRejections(t *testing.T) {
-	c := newCluster(t)
-	c.must(secret, addCRM)
-	c.replica.(*solo.Replica).Must(t, record.Principal{Issuer: "corp", Subject: "al"}, &fsm.ReviewItems{Review: record.Review{Alias: "crm", Rejected: [][]byte{make([]byte, 32)}}})
-	c.fails(secret, revertOf(c.latestChange("")), "tools approve")
-	id := c.change("DELETE /v1/upstreams/crm")
-	c.fails(secret, revertOf(id), "add --force")
-	c.must(secret, forcedRevertOf(id))
+func TestARemovedUpstreamReturnsWithItsRejections(t *testing.T) {
+	for name, requests := range map[string][2]string{
+		"removed": {addCRM, "DELETE /v1/upstreams/crm"},
+		"pruned": {
+			applyRequest(team, doc("limit", "l", `{"limit":1,"window":"1m"}`), crm),
+			applyRequest(pruning, doc("limit", "l", `{"limit":1,"window":"1m"}`)),
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			replica := c.replica.(*solo.Replica)
+			c.must(secret, requests[0])
+			replica.Must(t, record.Principal{Issuer: "corp", Subject: "al"}, &fsm.ReviewItems{Review: record.Review{Alias: "crm", Rejected: [][]byte{make([]byte, 32)}}})
+			c.fails(secret, revertOf(c.latestChange("")), "tools approve")
+			c.must(secret, revertOf(c.change(requests[1])))
+			rejections := func() int {
+				view, err := replica.Machine.View()
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer view.Close()
+				review, _ := view.Review(0, "crm") // an error leaves it empty
+				return len(review.Rejected)
+			}
+			if rejections() != 1 {
+				t.Error("the rejection is lost")
+			}
+			c.must(secret, `POST /v1/upstreams/crm/review {"forget":true}`)
+			if rejections() != 0 {
+				t.Error("the rejection is not forgotten")
+			}
+		})
+	}
 }
 
 func forcedRevertOf(id string) string { return "POST /v1/audit/rows/" + id + `/revert {"force":true}` }
@@ -157,31 +182,6 @@ func (c testCluster) warns(request, want string) {
 	if got := decoded[adminapi.Plan](c.t, c.must(secret, request)).Warnings; !strings.Contains(strings.Join(got, "\n"), want) {
 		c.t.Errorf("%s warns %q, want %q", request, got, want)
 	}
-}
-
-func TestARevertNeedsForceForAnUpstreamThatCouldHaveHeldTools(t *testing.T) {
-	const remove = "DELETE /v1/upstreams/crm"
-	for name, requests := range map[string][]string{
-		"pinned":               {"PUT " + crmURL + `,"pin":"changes"}`, remove},
-		"named by a rule":      {addCRM, `PUT /v1/guardrails/g {"on":["tool/crm/refund"],"action":"block"}`, remove},
-		"rule for all servers": {addCRM, `PUT /v1/guardrails/g {"on":["tool/*/delete_*"],"action":"block"}`, remove},
-		"pruned with its rule": {
-			applyRequest(team, doc("limit", "l", `{"limit":1,"window":"1m"}`), crm, doc("guardrail", "g", `{"on":["tool/crm/refund"],"action":"block"}`)),
-			applyRequest(pruning, doc("limit", "l", `{"limit":1,"window":"1m"}`)),
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := newCluster(t)
-			id := c.change(requests...)
-			c.fails(secret, revertOf(id), "add --force")
-			c.warns(forcedRevertOf(id), "tools review crm")
-		})
-	}
-}
-
-func TestARevertWarnsThatAPinReturnsWithoutItsReview(t *testing.T) {
-	c := newCluster(t)
-	c.warns(revertOf(c.change("PUT "+crmURL+`,"pin":"changes"}`, "SET "+crmURL+`,"pin":"report"}`)), "tools review crm")
 }
 
 func TestARevertNamesAnUnusedCredentialAndAnotherRemovesIt(t *testing.T) {
