@@ -147,7 +147,7 @@ func (h *Handlers) prepareToken(ctx context.Context, c *operation.Call, r *admin
 		return "", err
 	}
 	if !newSecret {
-		return assignHolder(ctx, c, t, holderOptions{revision: r.IfMatch})
+		return h.assignHolder(ctx, c, t, holderOptions{revision: r.IfMatch})
 	}
 	if err := h.checkRenewable(ctx, c, t); err != nil {
 		return "", err
@@ -157,7 +157,7 @@ func (h *Handlers) prepareToken(ctx context.Context, c *operation.Call, r *admin
 		return "", err
 	}
 	t.Creators = creators
-	warning, err := assignHolder(ctx, c, t, holderOptions{revision: r.IfMatch, newSecret: true, handOver: r.HandOver})
+	warning, err := h.assignHolder(ctx, c, t, holderOptions{revision: r.IfMatch, newSecret: true, handOver: r.HandOver})
 	if err != nil {
 		return "", err
 	}

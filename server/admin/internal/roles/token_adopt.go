@@ -52,7 +52,7 @@ func (h *Handlers) adoptToken(ctx context.Context, c *operation.Call, r *adminap
 		return none, info, err
 	}
 	revision := cmp.Or(r.IfMatch, t.Revision)
-	if _, err := assignHolder(ctx, c, &t, holderOptions{revision: revision}); err != nil {
+	if _, err := h.assignHolder(ctx, c, &t, holderOptions{revision: revision}); err != nil {
 		return none, info, err
 	}
 	receipt, info, err := c.Write(ctx, r.WriteOptions, r, &fsm.PutToken{Token: t, IfRevision: revision})

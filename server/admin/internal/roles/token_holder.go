@@ -64,6 +64,7 @@ type holderChange struct {
 	view     *fsm.View
 	index    *holderIndex
 	token    *record.Token
+	user     string // the token's user, for messages
 	handOver bool // the request lets the new secret reach existing homes
 }
 
@@ -99,7 +100,7 @@ type holderOptions struct {
 
 // assignHolder sets the holding of t, whose other fields are final. It returns an error if a new secret would reach
 // somebody else's homes without handOver. The first result is a warning, or "".
-func assignHolder(ctx context.Context, c *operation.Call, t *record.Token, o holderOptions) (string, error) {
+func (h *Handlers) assignHolder(ctx context.Context, c *operation.Call, t *record.Token, o holderOptions) (string, error) {
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {
 		return "", err
@@ -121,7 +122,11 @@ func assignHolder(ctx context.Context, c *operation.Call, t *record.Token, o hol
 	if err != nil {
 		return "", err
 	}
-	change := &holderChange{call: c, view: view, index: index, token: t, handOver: o.handOver}
+	names, err := h.Names.NewResolver(ctx, c)
+	if err != nil {
+		return "", err
+	}
+	change := &holderChange{call: c, view: view, index: index, token: t, user: names.ShortID(t.Principal), handOver: o.handOver}
 	var held record.Holding
 	if sameUser {
 		held, err = change.rotated(&old)
@@ -286,9 +291,14 @@ func (h *holderChange) checkHomes(homes []record.Files) (handedOver bool, err er
 }
 
 func (h *holderChange) errHasHomes(homes []record.Files) error {
-	return fault.New(fault.Conflict, "cannot issue a secret for token %s: it would reach the private files of %s at %s", h.token.Name, h.token.Principal, h.serversOf(homes)).
+	alternative := "to delete them, first run: " + discardCommand(homes)
+	ofUser := homes[0].ID.Holder.Delegate == 0
+	if ofUser && h.token.IsDelegated() {
+		alternative = "to leave them with the user, revoke the token and create it again"
+	}
+	return fault.New(fault.Conflict, "cannot issue a secret for token %s: it would reach the private files of %s at %s", h.token.Name, h.user, h.serversOf(homes)).
 		WithDetail(adminapi.DetailHomes, strconv.Itoa(len(homes))).
-		WithHint("to pass them on, add --hand-over (hand_over: true); to delete them, first run: %s; revoking a token deletes no files", discardCommand(homes))
+		WithHint("to pass them on, add --hand-over (hand_over: true); %s", alternative)
 }
 
 // warning explains why a new token starts with empty homes, although its user's ID has files. It returns "" otherwise.
@@ -301,7 +311,7 @@ func (h *holderChange) warning() string {
 	homes := h.index.homesOf(t.Principal, record.Holding{Holder: user})
 	switch {
 	case t.IsDelegated() && user == t.Holding.Holder.OfUser():
-		return fmt.Sprintf("the token does not reach the files of %s at %s; to use them, the user must create the token, or you must replace it with --hand-over", t.Principal, h.serversOf(homes))
+		return fmt.Sprintf("the token does not reach the files of %s at %s; to share them, have the user create the token, or revoke it and create it again with --hand-over", h.user, h.serversOf(homes))
 	case t.Principal.Issuer == record.TokenIssuer && t.Holding.Holder.Term == h.now():
 		return fmt.Sprintf("the token does not reach the files of an earlier holder of its name at %s; if it is for the same person, run: mcpraft token revoke %s, and create it again with --hand-over; to delete the files, run: %s",
 			h.serversOf(homes), shell.Quote(t.Name), discardCommand(homes))

@@ -23,7 +23,7 @@ func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *admina
 	}
 	revision := cmp.Or(r.IfMatch, token.Revision)
 	change := holderOptions{revision: revision, newSecret: !renewal, handOver: r.HandOver}
-	if _, err := assignHolder(ctx, c, &token, change); err != nil {
+	if _, err := h.assignHolder(ctx, c, &token, change); err != nil {
 		return adminapi.Token{}, adminapi.Info{}, err
 	}
 	if !renewal {
