@@ -56,8 +56,8 @@ type Token struct {
 
 	// Disabled is "revoked" if all tokens of its user were revoked, or "blocked" while a block stops it. It is
 	// "deactivated" or "unprovisioned" while the SCIM state of its user or of a creator stops it, and "rejected"
-	// while the identity provider does not admit its user.
-	Disabled string `cbor:"12,keyasint,omitempty" json:"disabled,omitempty" enum:"revoked,blocked,deactivated,unprovisioned,rejected"`
+	// while the identity provider does not admit its user. It is "unconfirmed" until its user signs in again.
+	Disabled string `cbor:"12,keyasint,omitempty" json:"disabled,omitempty" enum:"revoked,blocked,deactivated,unprovisioned,rejected,unconfirmed"`
 
 	// Limited is set if the token allows only what its user, who is a user of an identity provider, is also allowed.
 	Limited bool `cbor:"13,keyasint,omitempty" json:"limited,omitempty"`

@@ -44,6 +44,7 @@ func (ns *Names) ReadUser(view *fsm.View, p record.Principal) (u StoredUser, err
 	u.Caller = exchange.Caller{Principal: p, Method: auth.MethodJWT, ClaimedGroups: u.seen.Groups}
 	listed, err := ns.Binder.DirectoryUser(view, p, nil)
 	err = cmp.Or(err, ns.Binder.BindUser(view, &u.User, &u.Caller))
+	ns.Binder.ExpireGroups(view, &u.Caller, &u.seen)
 	u.names, u.provisioning = listed.Names, ns.ProvisioningOf(&listed, &u.Caller)
 	return u, err
 }
@@ -104,7 +105,7 @@ func (ns *Names) Provisions(issuer string) bool {
 
 // ProvisioningOf describes the bound caller c, whose record is u. It returns nil if SCIM does not affect c.
 func (ns *Names) ProvisioningOf(u *record.DirectoryUser, c *exchange.Caller) *adminapi.Provisioning {
-	if !ns.Provisions(c.Principal.Issuer) && c.Standing == exchange.InGoodStanding {
+	if !ns.Provisions(c.Principal.Issuer) && c.Standing <= exchange.Unconfirmed {
 		return nil
 	}
 	p := &adminapi.Provisioning{

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
 const (
@@ -94,6 +95,9 @@ func (h *Handlers) user(ctx context.Context, c *operation.Call, r *adminapi.User
 	shown.Remarks, err = h.Names.ClaimRemarks(view, &u)
 	if err != nil {
 		return shown, info, err
+	}
+	if len(u.Caller.UnconfirmedGroups) > 0 {
+		shown.Remarks = append(shown.Remarks, exchange.UnconfirmedGroupsDoubt)
 	}
 	if len(u.Caller.Inherited) > 0 {
 		shown.RestrictingGroups = u.Caller.Inherited[0].Groups

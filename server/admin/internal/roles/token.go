@@ -53,18 +53,28 @@ func (h *Handlers) markDisabled(c *operation.Call, view *fsm.View, shown *admina
 	holder := auth.HolderOf(&t)
 	shown.Delegated = holder.Delegated
 	u, err := view.UserOrNew(0, t.Principal)
-	if err = cmp.Or(err, h.Names.Binder.BindUser(view, &u, &holder)); auth.IsRevoked(view, &u, &t) {
+	if err != nil {
+		return err
+	}
+	if err := h.Names.Binder.BindUser(view, &u, &holder); err != nil {
+		return err
+	}
+	lockout := holder.Lockout(nil)
+	switch {
+	case auth.IsRevoked(view, &u, &t):
 		shown.Disabled = "revoked"
-	} else if l := holder.Lockout(nil); l.Standing == exchange.Unprovisioned {
+	case lockout.Standing == exchange.Unprovisioned:
 		shown.Disabled = adminapi.UserUnprovisioned
-	} else if l.Standing == exchange.Rejected {
+	case lockout.Standing == exchange.Rejected:
 		shown.Disabled = adminapi.UserRejected
-	} else if l.Denies() {
+	case lockout.Standing == exchange.Unconfirmed:
+		shown.Disabled = "unconfirmed"
+	case lockout.Denies():
 		shown.Disabled = adminapi.UserDeactivated
-	} else if c.Access.Now().StoredBlock(&holder) != nil {
+	case c.Access.Now().StoredBlock(&holder) != nil:
 		shown.Disabled = "blocked"
 	}
-	return err
+	return nil
 }
 
 func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *adminapi.CreateTokenRequest) (none adminapi.CreatedToken, info adminapi.Info, err error) {
