@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/logdate"
 	"github.com/mcpraft/mcpraft/server/policy/approval"
 )
 
@@ -117,7 +118,7 @@ func (v *visit) ownApprovals() (own []heldCall, err error) {
 			}
 			if approval.IsOwn(&v.caller, &a) {
 				a.State = a.StateAt(view.Meta().Timeline, approval.TimeIn(view, v.replica.Now()))
-				c := summaryOf(new(adminapi.ApprovalOf(&a)))
+				c := summaryOf(new(logdate.Convert(view.Meta().ClockOffsets, adminapi.ApprovalOf(&a))))
 				c.Tool = safetext.Escape(v.toolName(view, a.Server, a.Tool))
 				if _, unconfirmed := a.Missing(); unconfirmed && a.State == record.ApprovalPending && a.Requester.Principal.Issuer == record.TokenIssuer {
 					c.Note = "An API token cannot confirm a call here. Repeat the call in a client that asks for confirmation (MCP elicitation), or ask an administrator."

@@ -145,7 +145,7 @@ func (v *visit) servers(alias string, r *authserver.Request) (rows []server, err
 			if err != nil {
 				return err
 			}
-			row := serverOf(t, &c)
+			row := serverOf(t, c, view.Meta().ClockOffsets)
 			if t.Credential.UsesIDJAG() {
 				row.manage(v.accounts.SignedIn(t, &c))
 			}
@@ -159,7 +159,11 @@ func (v *visit) servers(alias string, r *authserver.Request) (rows []server, err
 	return rows, err
 }
 
-func serverOf(t *useraccount.Target, c *record.Connection) server {
+func serverOf(t *useraccount.Target, stored record.Connection, offsets record.ClockOffsets) server {
+	c := &stored
+	c.Created = offsets.Date(c.Created)
+	c.Used = offsets.Date(c.Used)
+	c.Refresh.At = offsets.Date(c.Refresh.At)
 	name := t.Upstream.Alias
 	s := server{Name: name, Initial: strings.ToUpper(name[:1]), TakesKey: t.Credential.Kind == record.CredentialKey, Basic: t.Credential.Basic}
 	s.Exchanges, s.disabled = t.Credential.Kind == record.CredentialExchange, t.Upstream.Disabled

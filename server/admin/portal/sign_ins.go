@@ -14,6 +14,9 @@ type signedInClient struct{ ID, Name, Detail, Exact string }
 func (v *visit) signIns() (list []record.SignIn, err error) {
 	err = v.read(func(view *fsm.View) (err error) {
 		list, err = authserver.SignInsOf(view, v.replica.Now(), v.caller.Principal)
+		for i := range list {
+			list[i].Created = view.Date(list[i].Created)
+		}
 		return err
 	})
 	return list, err

@@ -125,9 +125,9 @@ func (d *Dispatcher) responseOf(ctx context.Context, t *Target, first *task.Task
 }
 
 func outcomeUnknown(first *task.Task, reason string) error {
-	return fault.New(fault.OutcomeUnknown, "the outcome of your identical call at %s is unknown (%s); the tool may have run, so this call was not sent", timestamp(first.Created), reason).
+	return fault.New(fault.OutcomeUnknown, "the outcome of your identical call at %s is unknown (%s); the tool may have run, so this call was not sent", timestamp(first.Offsets.Date(first.Created)), reason).
 		WithDetail(callcause.Detail, callcause.Unavailable).
-		WithHint("check whether it took effect; an identical call is not sent before %s", timestamp(first.Expires))
+		WithHint("check whether it took effect; an identical call is not sent before %s", timestamp(first.Offsets.Date(first.Expires)))
 }
 
 func timestamp(t record.LogTime) string { return t.Time().UTC().Format(time.RFC3339) }
@@ -138,7 +138,8 @@ func markRepeat(answer *mcp.Message, first *task.Task) *mcp.Message {
 	if answer.NeedsInput() {
 		return answer
 	}
-	sent, until := timestamp(first.Created), timestamp(first.Expires)
+	sent := timestamp(first.Offsets.Date(first.Created))
+	until := timestamp(first.Offsets.Date(first.Expires))
 	notice := guardrail.RepeatNotice + fmt.Sprintf("identical call at %s. The tool did not run again, and does not run with these arguments before %s.", sent, until)
 	meta := fmt.Appendf(nil, `{"requestId":%s,"sent":%q,"until":%q}`, mcp.Quote(first.Request.ID), sent, until)
 	return approval.WithNotice(answer, notice, metaRepeat, meta)

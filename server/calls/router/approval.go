@@ -44,7 +44,7 @@ func (c *callLoop) awaitApproval(h *approval.Held) (again bool, _ *mcp.Message, 
 	defer context.AfterFunc(request, cancel)()
 	defer context.AfterFunc(c.r.draining, cancel)()
 	if h.AwaitsRequester() && c.client.canElicit().ElicitationForm {
-		asking, cancel := context.WithDeadline(ctx, h.Expires.Time())
+		asking, cancel := context.WithDeadline(ctx, h.Deadline())
 		defer cancel()
 		allow, decided := approval.Confirmation(c.client.elicit(asking, h.ID, h.Elicitation()))
 		if !decided {

@@ -140,7 +140,7 @@ func (s *Claims) find(ctx context.Context, bindings []record.ID, mode raftnode.R
 		if err != nil {
 			return nil, err
 		}
-		if first.HoldsAt(max(now, view.Meta().LogTime)) {
+		if first.HoldsAt(view.Now(now.Time())) {
 			return first, nil
 		}
 	}
@@ -154,7 +154,7 @@ func (s *Claims) acquire(ctx context.Context, c *Call, bindings []record.ID, sus
 	claim.ctx, claim.Stop = context.WithCancelCause(s.lifetime())
 	if suspended != nil {
 		claim.from = suspended.State.Checkpoint
-		claim.inputBy = suspended.Expires.Time()
+		claim.inputBy = suspended.Offsets.Date(suspended.Expires).Time()
 		claim.mixed = claim.from.Mixed || c.Sender != suspended.Request.Sender
 		claim.run, err = s.Tasks.Adopt(ctx, suspended, claim.Stop)
 	} else {

@@ -206,7 +206,7 @@ func planRelease(view *fsm.View, owner record.TaskOwner) (*fsm.PurgeTasks, error
 
 func planExpiry(view *fsm.View) (*fsm.PurgeTasks, error) {
 	command, bytes := new(fsm.PurgeTasks), uint64(0)
-	now := max(view.Meta().LogTime, record.LogTimeAt(time.Now())) // log time stands still in an idle cluster
+	now := view.Now(time.Now())
 	for task, err := range view.TasksByExpiry(0) {
 		if err != nil || task.Expires > now || len(command.Expire) == fsm.MaxPurgeBatch || bytes >= purgeBytes {
 			return command, err

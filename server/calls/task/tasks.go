@@ -132,6 +132,8 @@ type Task struct {
 	record.Task
 	Request Request
 	State   State // zero after the task has ended
+
+	Offsets record.ClockOffsets // convert its times to dates
 }
 
 // newID returns a 48-bit timestamp followed by 80 random bits. An ID is not a secret, because each
@@ -180,7 +182,7 @@ func (t *Tasks) load(ctx context.Context, id record.TaskID, o raftnode.ReadOptio
 }
 
 func (t *Tasks) open(view *fsm.View, id record.TaskID) (_ *Task, err error) {
-	task := new(Task)
+	task := &Task{Offsets: view.Meta().ClockOffsets}
 	if task.Task, err = view.Task(0, id); err != nil {
 		return nil, err
 	}

@@ -31,13 +31,13 @@ func (t *Task) Describe(modern bool) []byte {
 	case t.ToolError || status == record.TaskFailed:
 		status, message = record.TaskFailed, "the call failed; tasks/result returns the error"
 	}
-	poll := min(max(time.Since(t.Created.Time())/10, minPollInterval), maxPollInterval)
+	poll := min(max(time.Since(t.Offsets.Date(t.Created).Time())/10, minPollInterval), maxPollInterval)
 	suffix := ""
 	if modern {
 		suffix = "Ms"
 	}
 	object := fmt.Appendf(nil, `{"taskId":"%v","status":"%v","createdAt":"%s","lastUpdatedAt":"%s","ttl%s":%s,"pollInterval%[5]s":%[7]d}`,
-		t.ID, status, t.Created.Time().UTC().Format(timeLayout), t.Updated.Time().UTC().Format(timeLayout), suffix, ttl, poll.Milliseconds())
+		t.ID, status, t.Offsets.Date(t.Created).Time().UTC().Format(timeLayout), t.Offsets.Date(t.Updated).Time().UTC().Format(timeLayout), suffix, ttl, poll.Milliseconds())
 	if message != "" {
 		object = mcp.WithField(object, mcp.Quote(message), "statusMessage")
 	}

@@ -237,6 +237,7 @@ func New(node Node, rules Rules, users Users, members keyring.Members, trial key
 		if err != nil {
 			return nil, fmt.Errorf("issuer %s: %w", i.Name, err)
 		}
+		v.clockOffsets = func() record.ClockOffsets { return raftnode.ClockOffsets(context.Background(), node) }
 		if v.remote != nil {
 			v.remote.changed, v.remote.seen, v.remote.alarm = a.invalidateCache, a.metrics.refreshed(i.Name), keysAlarm
 			if c.Dir != "" {

@@ -140,7 +140,7 @@ func (a *Auth) tokenFor(ctx context.Context, v *verifier, c claims, r *IDJAGRequ
 	caller.Identity.Account = v.accountOf(c, "") // sub is the same as in the gateway's ID tokens
 	err = v.addFormerIDs(ctx, c, &caller)
 	return &idJAGToken{
-		User: caller.Principal, Claim: v.c.Subject, Client: client, Issued: record.LogTimeAt(issued.Add(-v.c.Leeway)), Expires: r.Expires.UnixMilli(),
+		User: caller.Principal, Claim: v.c.Subject, Client: client, Issued: v.logTimeAt(issued.Add(-v.c.Leeway)), Expires: r.Expires.UnixMilli(),
 		Endpoints: endpoints, Scopes: a.Approvable(caller.Scopes), Groups: caller.ClaimedGroups, Identity: *caller.Identity, FormerIDs: caller.FormerIDs,
 	}, err
 }
@@ -220,7 +220,7 @@ func (a *Auth) admitIDJAG(ctx context.Context, v *verifier, c claims, t *idJAGTo
 // checkNotRestored rejects an ID-JAG from before the latest restore, which discards sign-outs.
 func (a *Auth) checkNotRestored(view *fsm.View, t *idJAGToken) error {
 	restored, err := view.RecoveredAt()
-	if err == nil && time.Until(restored.Time()) > MaxLeeway { // a clock was wrong, but this node has started since
+	if err == nil && time.Until(view.Date(restored).Time()) > MaxLeeway { // a clock was wrong, but this node has started since
 		var self record.Member
 		self, err = view.Member(a.c.Actor.Subject)
 		restored = self.Started

@@ -34,7 +34,7 @@ func (v *verifier) identity(c claims) *record.Identity {
 		Issued:   record.Undated,
 	}
 	if issued, _ := c.GetIssuedAt(); issued != nil && issued.Unix() > 0 {
-		i.Issued = record.LogTimeAt(issued.Time)
+		i.Issued = v.logTimeAt(issued.Time)
 	}
 	email := c.textAt(cmp.Or(v.c.EmailClaim, emailClaim))
 	if !record.IsEmail(email) || safetext.Escape(email) != email || strings.ContainsFunc(email, safetext.Blank) {

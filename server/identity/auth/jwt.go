@@ -46,6 +46,15 @@ type verifier struct {
 	signIn        bool // the issuer's users can sign in to the gateway
 
 	subjectClaims func(context.Context, *Issuer) ([]string, error) // can be nil
+	clockOffsets  func() record.ClockOffsets                       // can be nil
+}
+
+// logTimeAt converts a time that the issuer states to log time, which the cutoffs of users have.
+func (v *verifier) logTimeAt(t time.Time) record.LogTime {
+	if v.clockOffsets == nil {
+		return record.LogTimeAt(t)
+	}
+	return v.clockOffsets().LogTimeAt(t)
 }
 
 func newVerifier(i Issuer, public string, client *http.Client, log *slog.Logger) (v *verifier, err error) {
@@ -149,7 +158,7 @@ func (v *verifier) grant(c claims) (g grant, err error) {
 		g.caller = caller
 	}
 	if issued, _ := c.GetIssuedAt(); issued != nil {
-		g.issued.at = record.LogTimeAt(issued.Add(-v.c.Leeway))
+		g.issued.at = v.logTimeAt(issued.Add(-v.c.Leeway))
 	}
 	return g, err
 }

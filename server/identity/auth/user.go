@@ -48,7 +48,7 @@ func (i issuance) check(view *fsm.View, u *record.User) error {
 		i.browser && u.BrowserSignedOut != 0 && i.at <= u.BrowserSignedOut:
 		return fault.New(fault.Unauthenticated, "you are no longer signed in").WithHint("sign in again")
 	case u.Revoked != 0 && i.at <= u.Revoked && !i.session:
-		return fault.New(fault.Unauthenticated, "invalid token: an administrator revoked the tokens of its user at %s", u.Revoked.Time().Format(time.RFC3339)).
+		return fault.New(fault.Unauthenticated, "invalid token: an administrator revoked the tokens of its user at %s", view.Date(u.Revoked).Time().Format(time.RFC3339)).
 			WithHint("request a new token with an iat claim from the issuer; for an API token, revoke it and create it again")
 	}
 	if id := fsm.FoldedID(u.Principal); id != u.Principal && !i.session {
@@ -155,7 +155,8 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 			claimed.Issued = min(claimed.Issued, u.Rejected)
 		}
 		err = a.linkSubjects(view, u, c)
-		g.refresh = view.Date(seen.LastSeen).Time().Add(fsm.PresenceInterval)
+		seen.LastSeen = view.Date(seen.LastSeen) // compared with the clock from here on
+		g.refresh = seen.LastSeen.Time().Add(fsm.PresenceInterval)
 		if g.issued.lacksGroups || len(c.Inherited) > 0 { // nodes do not watch the stored groups
 			g.refresh = time.Now().Add(time.Minute)
 		}

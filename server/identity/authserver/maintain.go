@@ -43,7 +43,7 @@ func (s *Server) obsolete(ctx context.Context, behind record.ID) (ids []record.I
 		if err != nil || len(ids) == fsm.MaxSignInBatch {
 			return ids, err
 		}
-		if in.Obsolete(view.Meta().Timeline, record.LogTimeAt(s.node.Now())) {
+		if in.Obsolete(view.Meta().Timeline, view.LogTimeAt(s.node.Now())) {
 			ids = append(ids, in.ID)
 		}
 	}

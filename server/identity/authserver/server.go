@@ -204,7 +204,7 @@ func (s *Server) signIn(ctx context.Context, id record.ID) (none record.SignIn, 
 
 // IsLive reports whether a sign-in of view is valid now.
 func IsLive(view *fsm.View, now time.Time, in *record.SignIn) bool {
-	return in.Live(view.Meta().Timeline, max(view.Meta().LogTime, record.LogTimeAt(now)))
+	return in.Live(view.Meta().Timeline, view.Now(now))
 }
 
 // SignInsOf returns the live sign-ins of a user, oldest first.

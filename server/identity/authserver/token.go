@@ -191,8 +191,8 @@ func (c *call) accessFor(in *record.SignIn, resources []string) (none auth.Acces
 		return none, errEnded
 	}
 	expires, unchecked := c.node.Now().Add(c.c.TokenLifetime), standing.Checked.Add(uncheckedLimit)
-	if in.Created != 0 && in.Created.Time().Before(standing.Checked) { // another client's sign-in does not extend this one
-		unchecked = in.Created.Time().Add(uncheckedLimit)
+	if in.Created != 0 && c.date(in.Created).Before(standing.Checked) { // another client's sign-in does not extend this one
+		unchecked = c.date(in.Created).Add(uncheckedLimit)
 	}
 	switch {
 	case err != nil:

@@ -32,7 +32,7 @@ func (q *request) location(kind, id string) string { return q.base + "/" + kind 
 func (q *request) render(kind string, id record.ID, s record.DirectoryStamp) object {
 	return object{"schemas": []string{corePrefix + kind}, "id": id.String(), "meta": object{
 		"resourceType": kind, "location": q.location(kind, id.String()),
-		"created": s.Created.Time().UTC().Format(timeLayout), "lastModified": s.Modified.Time().UTC().Format(timeLayout),
+		"created": q.offsets.Date(s.Created).Time().UTC().Format(timeLayout), "lastModified": q.offsets.Date(s.Modified).Time().UTC().Format(timeLayout),
 	}}
 }
 

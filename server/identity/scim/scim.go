@@ -146,6 +146,8 @@ type request struct {
 	body  []byte
 	held  slots // nil if the request has no slot
 
+	offsets record.ClockOffsets // of the latest read
+
 	limits  *limits
 	charged int64 // bytes in limits.bodies
 
@@ -369,7 +371,8 @@ func (q *request) read(f func(*fsm.View) error) error {
 	if err != nil {
 		return err
 	}
-	q.recorded = time.Since(d.LastRequest.Time()) < recordInterval
+	q.offsets = view.Meta().ClockOffsets
+	q.recorded = time.Since(view.Date(d.LastRequest).Time()) < recordInterval
 	return f(view)
 }
 

@@ -41,8 +41,9 @@ func namedInRules(view *fsm.View) (userSet, error) {
 func (d *Directory) Purge(ctx context.Context, term raftnode.Term) error {
 	for wait.Sleep(ctx, purgeInterval) == nil {
 		var idle []record.Principal
-		before := record.LogTimeAt(time.Now().Add(-retention))
+		var before record.LogTime
 		if err := d.read(ctx, func(view *fsm.View) (err error) {
+			before = view.LogTimeAt(time.Now().Add(-retention))
 			idle, err = idleUsers(view, before)
 			return err
 		}); err != nil {

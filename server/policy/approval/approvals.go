@@ -179,7 +179,7 @@ func (a *Approvals) Await(ctx context.Context, h *Held) *Held {
 			stored, err := view.Approval(0, h.ID)
 			if err == nil && stored.Binding == h.Binding {
 				stored.State = stored.StateAt(view.Meta().Timeline, view.Meta().LogTime)
-				h = &Held{Approval: stored, Arguments: h.Arguments, url: h.url}
+				h = &Held{Approval: stored, Arguments: h.Arguments, url: h.url, offsets: view.Meta().ClockOffsets}
 			}
 			return err
 		})
@@ -212,6 +212,7 @@ func (a *Approvals) Find(ctx context.Context, id record.ApprovalID) (*Held, erro
 			h.Approval = record.Approval{ID: id, State: record.ApprovalExpired}
 			return nil
 		}
+		h.offsets = view.Meta().ClockOffsets
 		h.State, h.url = h.StateAt(view.Meta().Timeline, TimeIn(view, a.node.Now())), a.confirmationLink(&h.Approval)
 		return err
 	})
@@ -288,5 +289,5 @@ func (a *Approvals) read(ctx context.Context, mode raftnode.ReadMode, f func(*fs
 
 // TimeIn returns the time for the approvals in view, given the node's time. Log time stands still in an idle cluster.
 func TimeIn(view *fsm.View, now time.Time) record.LogTime {
-	return max(view.Meta().LogTime, record.LogTimeAt(now))
+	return view.Now(now)
 }

@@ -198,6 +198,7 @@ func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, after
 				h.url = a.confirmationLink(&stored)
 			}
 		}
+		h.offsets = view.Meta().ClockOffsets
 		now := TimeIn(view, a.node.Now())
 		if afterCommand {
 			now = view.Meta().LogTime

@@ -19,8 +19,12 @@ type Held struct {
 	record.Approval
 	Arguments []byte
 
-	url string // see confirmationLink
+	url     string              // see confirmationLink
+	offsets record.ClockOffsets // of the state that Approval is from
 }
+
+// Deadline returns when the approval expires.
+func (h *Held) Deadline() time.Time { return h.offsets.Date(h.Expires).Time() }
 
 // AwaitsRequester reports whether the requester has yet to confirm the call.
 func (h *Held) AwaitsRequester() bool {
@@ -37,13 +41,13 @@ func (h *Held) Error() string {
 		return "Not executed. " + h.explain()
 	}
 	// The client may have missed that call's response, and its model cannot tell the two calls apart.
-	return "An identical call was sent at " + sent.Time().Format(timeLayout) + " and may have run. This call was not sent. " + h.explain()
+	return "An identical call was sent at " + h.offsets.Date(sent).Time().Format(timeLayout) + " and may have run. This call was not sent. " + h.explain()
 }
 
 // explain returns the state of the approval and the client's next step.
 func (h *Held) explain() string {
 	const again = "Call again with the same arguments."
-	switch until := h.Expires.Time().Format(timeLayout); {
+	switch until := h.Deadline().Format(timeLayout); {
 	case h.AwaitsRequester():
 		return fmt.Sprintf("Approval %v is pending until %s. %s %s", h.ID, until, h.howToConfirm(), again)
 	case h.State == record.ApprovalPending:
@@ -90,7 +94,7 @@ func (h *Held) CallCause() string {
 
 // Status returns the status message of a task that waits for the approval.
 func (h *Held) Status() string {
-	status := fmt.Sprintf("Waiting for approval %v until %s.", h.ID, h.Expires.Time().Format(timeLayout))
+	status := fmt.Sprintf("Waiting for approval %v until %s.", h.ID, h.Deadline().Format(timeLayout))
 	if h.AwaitsRequester() {
 		status += " " + h.howToConfirm()
 	}
@@ -99,7 +103,7 @@ func (h *Held) Status() string {
 
 // UsableFor returns how long the approval can still be decided and then used, at most.
 func (h *Held) UsableFor() time.Duration {
-	return max(time.Until(h.Expires.Time()), 0) + time.Duration(h.UseWithin)*time.Millisecond
+	return max(time.Until(h.Deadline()), 0) + time.Duration(h.UseWithin)*time.Millisecond
 }
 
 func (h *Held) reason() string {
@@ -119,7 +123,7 @@ func (h *Held) Meta() []byte {
 		URL     string `json:"url,omitzero"`
 	}{ID: h.ID.String(), State: h.State.String(), Reason: h.reason()}
 	if h.State.Active() {
-		meta.Expires = h.Expires.Time().Format("2006-01-02T15:04:05Z")
+		meta.Expires = h.Deadline().Format("2006-01-02T15:04:05Z")
 	}
 	if h.AwaitsRequester() {
 		meta.URL = h.url
@@ -133,7 +137,7 @@ func (h *Held) Meta() []byte {
 func (h *Held) Elicitation() []byte {
 	message := fmt.Sprintf("Allow this call of %s on %s?\n\n%s", safetext.Escape(h.Tool), h.Server, indented(h.Arguments))
 	if h.SentAt != 0 {
-		message += "\n\nAn identical call was sent at " + h.SentAt.Time().Format(timeLayout) + "."
+		message += "\n\nAn identical call was sent at " + h.offsets.Date(h.SentAt).Time().Format(timeLayout) + "."
 	}
 	const form = `{"requestedSchema":{"type":"object","properties":{"allow":{"type":"boolean","title":"Allow this call"}},"required":["allow"]}}`
 	return mcp.WithField([]byte(form), mcp.Quote(message), "message")

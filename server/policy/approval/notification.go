@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/logdate"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/policy/webhook"
 )
@@ -50,6 +51,7 @@ func (a *Approvals) notify(ctx context.Context, to *receiver, stored *record.App
 	err := a.read(ctx, raftnode.Any, func(view *fsm.View) error {
 		// Receivers drop repeated IDs, and two clusters can be restored from one backup.
 		id = fmt.Sprintf("%s_%v_%v", shown.ID, view.Meta().ClusterID, view.Meta().Timeline)
+		shown = logdate.Convert(view.Meta().ClockOffsets, shown)
 		shown.Names = a.users.Names(view, stored.Requester.Principal, stored.Client)
 		if !to.NotifyArguments {
 			return nil

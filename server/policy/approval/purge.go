@@ -82,7 +82,7 @@ func (a *Approvals) planPurge(view *fsm.View, command *fsm.PurgeApprovals) (next
 				return next, err
 			}
 			active[state]++
-			next = earliest(next, stored.Expires.Time())
+			next = earliest(next, view.Date(stored.Expires).Time())
 			if stored.StateAt(view.Meta().Timeline, now) != state && len(command.Expire) < fsm.MaxPurgeBatch {
 				command.Expire = append(command.Expire, stored.ID)
 			} else if (outdated(view, &stored) || hasLeaver(view, &stored)) && len(command.Cancel) < fsm.MaxPurgeBatch {
@@ -104,7 +104,7 @@ func (a *Approvals) planPurge(view *fsm.View, command *fsm.PurgeApprovals) (next
 			return next, nil
 		case stored.State.Active():
 		case ended <= maxRetained && until > now: // approvals end roughly in the order of their IDs
-			return earliest(next, until.Time()), nil
+			return earliest(next, view.Date(until).Time()), nil
 		default:
 			command.Remove = append(command.Remove, stored.ID)
 			ended--

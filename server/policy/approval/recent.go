@@ -79,8 +79,9 @@ func (a *Approvals) RecentlyUsed(ctx context.Context, user record.Principal, ser
 // usesOf returns the entries of recentUses.until for the given approvals, or for all.
 func (a *Approvals) usesOf(ctx context.Context, ids []record.ApprovalID, all bool) map[userTool]time.Time {
 	used, now := make(map[userTool]time.Time), time.Now()
+	offsets := raftnode.ClockOffsets(ctx, a.node)
 	add := func(stored record.Approval, err error) {
-		key, until := userTool{stored.Requester.Principal, stored.Server, stored.Tool}, stored.Updated.Time().Add(recentFor)
+		key, until := userTool{stored.Requester.Principal, stored.Server, stored.Tool}, offsets.Date(stored.Updated).Time().Add(recentFor)
 		if err == nil && stored.State == record.ApprovalUsed && until.After(now) && until.After(used[key]) {
 			used[key] = until
 		}

@@ -121,7 +121,7 @@ func (m *Manager) Check(ctx context.Context, user record.Principal, maxAge time.
 	if s.account == nil {
 		return Standing{}, ErrSignedOut
 	}
-	return Standing{Checked: s.rec.Checked.Time(), Checkable: checkable, Failure: failure}, nil
+	return Standing{Checked: s.offsets.Date(s.rec.Checked).Time(), Checkable: checkable, Failure: failure}, nil
 }
 
 // StartCheck is like Check, but does not wait. The check records its result.

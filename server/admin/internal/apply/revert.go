@@ -154,7 +154,7 @@ func changedAgain(id record.ObjectID, event *record.ChangeRow) error {
 }
 
 func laterChangesHint(event *record.ChangeRow) string {
-	return "to list the later changes, run: mcpraft audit ls --changes --since " + adminapi.TimeAt(event.At).String()
+	return "to list the later changes, run: mcpraft audit ls --changes --since " + adminapi.TimeAt(event.Date()).String()
 }
 
 func sameSpec(x, y *objects.Stored) bool {

@@ -87,7 +87,7 @@ func checkUntainted(view *fsm.View, origin, t *record.Token) error {
 	stored, err := view.Taints(0, record.TaintKey{User: origin.Principal, Client: origin.ClientID})
 	if live := stored.Live(view.Meta().LogTime); len(live) > 0 {
 		return fault.New(fault.Forbidden, "permission denied: token %s would avoid the taint %s of %s", t.Name, live[0].Name, origin.Principal).
-			WithHint("try again after %v, or ask an administrator", adminapi.TimeAt(live[0].Expires))
+			WithHint("try again after %v, or ask an administrator", adminapi.TimeAt(view.Date(live[0].Expires)))
 	}
 	return err
 }

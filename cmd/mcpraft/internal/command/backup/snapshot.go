@@ -70,7 +70,7 @@ func inspectFile(path string) (_ SnapshotInfo, err error) {
 	}
 	info := SnapshotInfo{
 		File: path, Cluster: f.State.ClusterName, ClusterID: f.State.Cluster.String(), Timeline: f.State.Timeline.String(),
-		Index: f.State.Index, Term: f.State.Term, LogTime: logTime(f.State.LogTime), Digest: f.State.Digest.String(), Counts: f.State.Counts,
+		Index: f.State.Index, Term: f.State.Term, LogTime: logTime(f.State.Date()), Digest: f.State.Digest.String(), Counts: f.State.Counts,
 		Created: f.Created.Format(time.RFC3339), Creator: f.Creator, StateBytes: f.StateBytes,
 		Compression: f.Sealed.Compression.String(), Cipher: f.Sealed.Cipher.String(), Keys: []string{},
 	}

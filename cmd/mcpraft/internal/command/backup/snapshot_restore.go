@@ -143,7 +143,7 @@ func restore(ctx context.Context, a *cli.App, path string, r *snapshotRestore) (
 	result := RestoredCluster{
 		DryRun: r.dryRun, File: path, Backup: source.backup, DataDir: r.bootstrapTarget.into, Node: r.bootstrapTarget.node,
 		Cluster: state.ClusterName, ClusterID: state.Cluster.String(), From: state.Timeline.String(),
-		Index: state.Index, LogTime: logTime(state.LogTime), Sessions: state.Counts["sessions"],
+		Index: state.Index, LogTime: logTime(state.Date()), Sessions: state.Counts["sessions"],
 	}
 	if err := r.bootstrapTarget.startReport(&result.RecoveryReport, source.history, state.Cluster); err != nil {
 		return RestoredCluster{}, err
@@ -159,7 +159,7 @@ func restore(ctx context.Context, a *cli.App, path string, r *snapshotRestore) (
 	done, err := r.bootstrapTarget.bootstrap(a, staging, r.dryRun, func(target recovery.Target, fs vfs.FS) (done recovery.Restored, err error) {
 		err = source.open(func(c recovery.Copy) error {
 			c.FS = fs
-			done, err = recovery.Restore(ctx, c, target, record.LogTimeAt(time.Now()))
+			done, err = recovery.Restore(ctx, c, target, source.history.RestoreTime(record.LogTimeAt(time.Now())))
 			return err
 		})
 		return done, err
@@ -241,7 +241,7 @@ func withEarlierBackupHint(h *recovery.History, failed snapshot.Backup, err erro
 	for _, b := range slices.Backward(before) {
 		if b.Good() && h.HasKey(b.Manifest) == nil {
 			return fault.New(fault.Integrity, "%v", err).
-				WithHint("nothing was changed; to restore the earlier backup from %s, use --backup %s as the only source", logTime(b.State.LogTime), b.ID)
+				WithHint("nothing was changed; to restore the earlier backup from %s, use --backup %s as the only source", logTime(b.State.Date()), b.ID)
 		}
 	}
 	return err
