@@ -9,11 +9,6 @@ import (
 // ClockOffsetSince is the cluster version from which the offset between log time and dates is stored.
 const ClockOffsetSince = 9
 
-func recordsClockOffset(p *Proposal) bool {
-	_, ok := p.Command.(*SetClockOffsets)
-	return ok
-}
-
 // SetClockOffsets replaces Meta.ClockOffsets. The leader proposes it after the clocks were set.
 type SetClockOffsets struct {
 	Offsets record.ClockOffsets `cbor:"1,keyasint,omitempty"`

@@ -25,7 +25,6 @@ var VersionGates = []VersionGate{
 	{ConfirmationsSince, "the confirmation of a user's groups", confirmsGroups},
 	{NamedUsersSince, "a grant to a user without an identity provider", grantsToNamedUser},
 	{LastingReviewsSince, "a review that outlasts its upstream", hasLastingReview},
-	{ClockOffsetSince, "the offset of log time", recordsClockOffset},
 }
 
 func isSinglePlan(p *Proposal) bool {

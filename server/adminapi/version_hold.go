@@ -21,6 +21,12 @@ const nextVersion = 9
 
 var waitingChanges = []string{
 	"a forced change of an upstream together with its secrets is reported as drift, and does not count as an apply",
+	"a token that somebody else created for a user gets its own homes and processes",
+	"a grant adds to the tokens of a user without an identity provider",
+	"groups that nobody confirms stop granting after seven days",
+	"a tool review outlasts --pin off and the removal of its server, and a rejected tool waits after any change",
+	"new tools of servers that run in their clients are held",
+	"dates are right after the clocks were corrected",
 }
 
 // AddVersionHold adds a hold that was placed at the given time. A hold does not degrade the cluster.
