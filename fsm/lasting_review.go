@@ -44,7 +44,9 @@ func (t *tx) reviewListing(old *record.Slice, c *SwapSlice) {
 	next.History.Waiting = s.Waiting
 	next.History.Removed = s.Removed
 	next.History.Last = nil
-	next.History.Overridden = r.History.Overridden && len(s.Waiting) > 0
+	if len(s.Waiting) == 0 {
+		next.History.Overrides = nil
+	}
 	if !reflect.DeepEqual(&next, r) {
 		t.putReview(&next)
 	}
@@ -126,14 +128,15 @@ func (t *tx) retireReview(u *record.Upstream) {
 	}
 	t.retireListing(u)
 	r := t.review(u.Alias)
-	if r.Revision == 0 {
+	restricting := slices.DeleteFunc(slices.Clone(u.Overrides), func(o record.ToolOverride) bool { return !o.Restricts() })
+	if r.Revision == 0 && len(restricting) == 0 {
 		return
 	}
 	if u.Pin != record.PinOff {
 		r.History.Pin = u.Pin
 	}
-	if slices.ContainsFunc(u.Overrides, func(o record.ToolOverride) bool { return len(o.Set) > 0 }) {
-		r.History.Overridden = true
+	if len(restricting) > 0 {
+		r.History.Overrides = restricting
 	}
 	t.putReview(r)
 }

@@ -135,7 +135,7 @@ func samples() map[string]any {
 		},
 		"review-lasting": &Review{
 			Alias: "files", RejectedTools: []uint32{8},
-			History: ToolHistory{Waiting: []uint32{7}, Removed: []string{"refund"}, Last: &Seen{Generation: 5, Pages: 1}, Pin: PinChanges, Overridden: true},
+			History: ToolHistory{Waiting: []uint32{7}, Removed: []string{"refund"}, Last: &Seen{Generation: 5, Pages: 1}, Pin: PinChanges, Overrides: []ToolOverride{{Tools: []string{"refund"}, Hint: HintDestructive}}},
 		},
 		"member": &Member{
 			Node: "node-1", Disk: ID{1}, Process: ID{2}, PeerAddr: "10.0.0.1:7442", AdminAddr: "10.0.0.1:7441",

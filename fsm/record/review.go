@@ -50,14 +50,14 @@ type ToolHistory struct {
 	// Pin is the latest pin mode other than PinOff, while the upstream has that mode or does not exist.
 	Pin string `cbor:"4,keyasint,omitempty" merge:"rewound"`
 
-	// Overridden is set if fixed arguments were removed together with the upstream. They count as a
-	// restriction until a listing has no waiting tool.
-	Overridden bool `cbor:"5,keyasint,omitempty" merge:"rewound"`
+	// Overrides holds the restricting overrides that were removed together with the upstream. The next upstream of
+	// the name gets them, unless it states its own. They count as a restriction until a listing has no waiting tool.
+	Overrides []ToolOverride `cbor:"5,keyasint,omitempty" merge:"rewound"`
 }
 
 // IsZero reports whether h records nothing.
 func (h ToolHistory) IsZero() bool {
-	return len(h.Waiting) == 0 && len(h.Removed) == 0 && h.Last == nil && h.Pin == "" && !h.Overridden
+	return len(h.Waiting) == 0 && len(h.Removed) == 0 && h.Last == nil && h.Pin == "" && len(h.Overrides) == 0
 }
 
 // Seen identifies the listing pages that contain the approved definitions.

@@ -85,7 +85,8 @@ func (h *history) guard(rules *toolrules.Restrictions, latest []record.ListItem)
 		return nil
 	}
 	g := rules.Guard(h.latest.ID.Alias, slices.Concat(tools, h.latest.Removed), waits)
-	if rejects || h.review.History.Overridden {
+	fixesArguments := func(o record.ToolOverride) bool { return len(o.Set) > 0 }
+	if rejects || slices.ContainsFunc(h.review.History.Overrides, fixesArguments) {
 		if g == nil {
 			g = new(toolrules.Guard)
 		}

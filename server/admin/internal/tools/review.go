@@ -193,13 +193,13 @@ func dropSeen(ctx context.Context, c *operation.Call, r *adminapi.JudgeRequest, 
 	}
 }
 
-// PinOf returns the pin to store for r. An empty pin preserves the stored value. The default is
-// stored as empty.
+// PinOf returns the pin to store for r. An empty pin preserves the stored value, also that of a removed
+// upstream with the same name. The default is stored as empty.
 func PinOf(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (string, error) {
 	switch {
 	case r.Pin == "report":
 		return record.PinReport, nil
-	case r.Pin != "" || r.IfMatch == 0:
+	case r.Pin != "", r.IfMatch == 0 && r.Transport == record.TransportClient:
 		return r.Pin, nil
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
@@ -209,7 +209,8 @@ func PinOf(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamReques
 	defer view.Close()
 	u, err := view.Upstream(0, r.Alias)
 	if fault.Of(err) == fault.NotFound {
-		return "", nil // the write itself will fail
+		review, err := view.Review(0, r.Alias)
+		return review.History.Pin, err
 	}
 	return u.Pin, err
 }

@@ -37,6 +37,11 @@ func (h *Handlers) guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstream
 			return err
 		}
 	}
+	if old.Alias == "" {
+		if err := checkReusedName(d, r); err != nil {
+			return err
+		}
+	}
 	if r.Transport == record.TransportClient && old.Alias != "" && old.Transport != r.Transport { // no review applies to it
 		if err := checkDropReview(d, &old); err != nil {
 			return err
@@ -275,6 +280,22 @@ func guardRemoveUpstream(d *objects.Delegate, r *adminapi.RemoveUpstreamRequest)
 func errOverrideDenied(alias string) error {
 	return fault.New(fault.Forbidden, "permission denied: only a full administrator can change the tool overrides of %s, or move or remove it while it has any", alias).
 		WithHint("ask an administrator to make the change; you can still disable %s, and change its other settings", alias)
+}
+
+// checkReusedName denies a new upstream that would lift what restricted the removed upstream of its name.
+func checkReusedName(d *objects.Delegate, r *adminapi.PutUpstreamRequest) error {
+	review, err := d.View.Review(0, r.Alias)
+	if err != nil || review.Revision == 0 {
+		return err
+	}
+	if r.Overrides != nil && len(review.History.Overrides) > 0 {
+		return errOverrideDenied(r.Alias)
+	}
+	inheritsPin := r.Pin == "" && r.Transport != record.TransportClient
+	if !inheritsPin && pinStrength[r.Pin] < pinStrength[review.History.Pin] {
+		return checkSkipApproval(d, r.Alias)
+	}
+	return nil
 }
 
 func checkDropReview(d *objects.Delegate, u *record.Upstream) error {

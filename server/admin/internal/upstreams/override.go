@@ -27,14 +27,34 @@ func (h *Handlers) addOverrides(ctx context.Context, c *operation.Call, u *recor
 	}
 	defer view.Close()
 	old, err := operation.Optional(view.Upstream(0, u.Alias))
+	if err != nil {
+		return err
+	}
+	if u.Overrides == nil && old.Alias == "" {
+		return inheritOverrides(view, u)
+	}
 	if u.Overrides == nil {
 		u.Overrides = old.Overrides
 	}
-	if err != nil || len(u.Overrides) == 0 || old.Compare(u).Has(record.ClassAddress) { // the listing describes the old address
-		return err
+	if len(u.Overrides) == 0 || old.Compare(u).Has(record.ClassAddress) { // the listing describes the old address
+		return nil
 	}
 	snapshot, _ := h.Names.Catalog.Current(ctx) // stale is fine: a tool that does not fit is withheld
 	return checkNewOverrides(listedTools(snapshot, u.Alias), &old, u)
+}
+
+// inheritOverrides gives the new upstream u the restricting overrides of the removed upstream with its name.
+func inheritOverrides(view *fsm.View, u *record.Upstream) error {
+	review, err := view.Review(0, u.Alias)
+	if err != nil {
+		return err
+	}
+	u.Overrides = review.History.Overrides
+	if len(u.Overrides) > 0 && u.Transport == record.TransportClient {
+		return fault.New(fault.Conflict, "cannot add upstream %s: the removed server of that name had tool overrides, which a server in its clients cannot have", u.Alias).
+			WithHint("choose another name; to drop the overrides, run: mcpraft tools forget %s", u.Alias)
+	}
+	return nil
 }
 
 func listedTools(snapshot *catalog.Snapshot, alias string) []*catalog.Item {

@@ -24,8 +24,8 @@ mcpraft dev command file.
 If accounts are connected, the command asks for confirmation. It revokes their tokens at the
 provider, which no restore undoes.
 
-The review of its tools remains, and applies to the next server of that name. To delete the
-review, run tools forget.`,
+The review of its tools, its pin and its fixed arguments apply to the next server of that name.
+To delete them, run tools forget.`,
 		Example:           `  mcpraft upstreams rm search`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.CompleteUpstreams,
