@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -11,15 +12,31 @@ import (
 // NamedUsersSince is the cluster version from which grants add to the tokens of named users.
 const NamedUsersSince = 9
 
-func grantsToNamedUser(*Proposal) bool { return false }
+func grantsToNamedUser(p *Proposal) bool {
+	switch c := p.Command.(type) {
+	case *PutToken:
+		return c.Token.Grants != record.GrantsUnchecked
+	case *ChangeAccess:
+		return slices.ContainsFunc(c.PutGrants, func(g record.Grant) bool {
+			s, _ := record.ParseSubject(g.Subject) // validation reports the error
+			return s.Issuer == record.TokenIssuer
+		})
+	}
+	return false
+}
 
 // IsNamedToken reports whether t was created for a named user, who is a person without an identity provider.
-// A token that only acts under its own name belongs to a service.
+// Below NamedUsersSince, a token for the user with its own name was stored like the token of a service.
 func IsNamedToken(t *record.Token) bool {
 	if t.Principal.Issuer != record.TokenIssuer || !PassesRestrictions(t.Principal) {
 		return false
 	}
-	return t.Principal.Subject != t.Name
+	return !t.HasOwnName() || t.Grants != record.GrantsUnchecked
+}
+
+// ReceivesGrants reports whether the grants to the user of t add to its roles.
+func ReceivesGrants(t *record.Token) bool {
+	return IsNamedToken(t) && t.Grants != record.GrantsWithheld
 }
 
 // A NamedUser is a person without an identity provider. The user is derived from tokens, grants and
@@ -77,4 +94,10 @@ func (v *View) TokensOf(scope record.Scope, user record.Principal) (list []recor
 		}
 	})
 	return list, err
+}
+
+// GrantsTo lists the grants of one subject.
+func (v *View) GrantsTo(scope record.Scope, subject string) iter.Seq2[record.Grant, error] {
+	prefix := grantKey(scope, GrantID{Subject: subject})
+	return viewRecords[record.Grant](v, prefix, prefixEnd(prefix))
 }

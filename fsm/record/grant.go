@@ -39,6 +39,18 @@ type GrantPart struct {
 	Expires LogTime  `cbor:"5,keyasint,omitempty" merge:"merged"`
 }
 
+// TokenGrants states whether the grants to a named user add to an API token of that user.
+type TokenGrants uint8
+
+const (
+	// GrantsUnchecked is the value of all other tokens, and of a secret from before cluster version 9. For such a
+	// secret, the proposer of each grant checks the token's creator.
+	GrantsUnchecked TokenGrants = 0
+
+	GrantsAdded    TokenGrants = 1 // a full administrator or the user issued the secret
+	GrantsWithheld TokenGrants = 2 // a delegate issued the secret
+)
+
 // Parts returns each part of g as a grant without Also. g allows what any of them allows.
 func (g *Grant) Parts() []Grant {
 	part := *g
@@ -70,6 +82,7 @@ func (g *Grant) Validate() error {
 	switch {
 	case err != nil:
 		p.add("subject", "%v", err)
+	case s.Issuer == TokenIssuer && s.Kind == SubjectUser: // a named user
 	case s.Issuer == TokenIssuer || s.Issuer == NodeIssuer:
 		p.add("subject", "%.80q is an API token, whose roles are set when it is created: mcpraft token create NAME --role ROLE", g.Subject)
 	}

@@ -50,6 +50,9 @@ type Token struct {
 	// Holding is nil if the secret is from before cluster version 9; see Held. It changes only together with Hash or
 	// Creators, which decide a restore.
 	Holding *Holding `cbor:"17,keyasint,omitempty" merge:"rewound"`
+
+	// Grants changes only together with Hash or Principal, which decide a restore.
+	Grants TokenGrants `cbor:"18,keyasint,omitempty" merge:"rewound"`
 }
 
 // Validate reports every error in t.

@@ -67,6 +67,7 @@ var fixtures = []fixture{
 	{match: `--private-key-file (\S+)`, script: `client-key > $1`},
 	{match: `(?:token/|token (?:revoke|roles|rotate|adopt|show) )(\w[\w-]*)`, script: `mcpraft token create $1 --role viewer`},
 	{match: `auth roles (?:show|rm) (crm-user)`, script: `upstream crm; mcpraft auth roles put $1 --on server/crm`},
+	{match: `(?:mcpraft#|users show )(dana)\b`, script: `upstream crm; upstream wiki; mcpraft token create $1-phone --for mcpraft#$1 --role viewer`},
 	{match: `auth revoke (.*)`, script: `eval "mcpraft auth grant $1"`},
 	{match: `users \w+ alice|alice@example\.org`, script: `mcpraft auth whoami --token $(alice-jwt)`},
 	{match: `users offboard .*--reason`, flags: []string{"--yes"}},

@@ -44,6 +44,8 @@ type Caller struct {
 	// computes it. See Holds.
 	Holding record.Holding `json:"-" cbor:"-"`
 
+	ReceivesGrants bool `json:"-" cbor:"-"` // the grants to a named user add to the roles of this API token
+
 	Limited bool `json:",omitempty" cbor:",omitempty"` // an API token that allows only what TokenUser is also allowed
 
 	SignedIn bool // the gateway issued the token; Method is then "jwt", because the same rules apply

@@ -23,6 +23,8 @@ func HolderOf(t *record.Token) exchange.Caller {
 		Holding:   t.Held(),
 		Limited:   t.Limited,
 		Token:     t.Name,
+
+		ReceivesGrants: fsm.ReceivesGrants(t),
 	}
 }
 

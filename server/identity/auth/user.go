@@ -107,7 +107,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 	if Reserved(c.Principal.Issuer) && len(c.Creators) == 0 {
 		return nil
 	}
-	if !Reserved(c.Principal.Issuer) {
+	if !Reserved(c.Principal.Issuer) || g.issued.token != "" { // an offboarding also revokes a named user
 		g.user = record.FoldASCII(fsm.UserKey(c.Principal)) // it also depends on the record of its fsm.FoldedID
 	}
 	return a.readUser(ctx, c.Principal, func(view *fsm.View, u *record.User) error {
@@ -135,7 +135,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 		} else {
 			a.followUsers(view, g)
 		}
-		if Reserved(c.Principal.Issuer) {
+		if Reserved(c.Principal.Issuer) && u.Revoked == 0 {
 			return nil
 		}
 		switch err := cmp.Or(g.issued.check(view, u), a.checkRequire(g)); {

@@ -41,7 +41,9 @@ func (a *Access) RulesOut(ctx context.Context, c *exchange.Caller, act *Act) (bo
 		if t.Principal != c.Principal || c.Creators != nil && !slices.Equal(t.Creators, c.Creators) {
 			continue
 		}
-		if static = false; !p.mightAllow(&exchange.Caller{Principal: t.Principal, Admin: t.Admin, Roles: t.Roles}, act) {
+		static = false
+		holder := exchange.Caller{Principal: t.Principal, Admin: t.Admin, Roles: t.Roles, ReceivesGrants: fsm.ReceivesGrants(&t)}
+		if !p.mightAllow(&holder, act) {
 			continue
 		}
 		if !t.Limited {

@@ -87,14 +87,11 @@ func (c *Changes) Count(caller *exchange.Caller) int {
 	}
 	if caller.Method == methodJWT {
 		for s := range caller.Subjects() {
-			subject := s.String()
-			steps = steps.union(c.subjects[subject])
-			for _, p := range c.ends { // a grant that is in neither has changed twice
-				for _, g := range p.grants[subject] {
-					steps = steps.union(c.roles[g.Role])
-				}
-			}
+			steps = steps.union(c.ofSubject(s.String()))
 		}
+	}
+	for subject := range subjectsOfToken(caller) {
+		steps = steps.union(c.ofSubject(subject))
 	}
 	switch steps.first {
 	case 0:
@@ -103,4 +100,15 @@ func (c *Changes) Count(caller *exchange.Caller) int {
 		return 1
 	}
 	return 2
+}
+
+// ofSubject returns the steps that changed the grants of a subject, or their roles.
+func (c *Changes) ofSubject(subject string) stepRange {
+	steps := c.subjects[subject]
+	for _, p := range c.ends { // a grant that is in neither has changed twice
+		for _, g := range p.grants[subject] {
+			steps = steps.union(c.roles[g.Role])
+		}
+	}
+	return steps
 }

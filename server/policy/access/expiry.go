@@ -22,9 +22,14 @@ func (p *Policy) Expiries(c *exchange.Caller) (list Expiries) {
 		return nil
 	}
 	for h, grant := range p.rolesOf(c) {
-		if grant != nil && p.inEffect(&h, grant) {
-			list = append(list, expiringRights{&Rights{roles: []heldRole{h}, listed: p.listed}, grant.Expires})
+		if !p.inEffect(&h, grant) {
+			continue
 		}
+		var expires record.LogTime // a role of a token lasts as long as the token
+		if grant != nil {
+			expires = grant.Expires
+		}
+		list = append(list, expiringRights{&Rights{roles: []heldRole{h}, listed: p.listed}, expires})
 	}
 	return list
 }

@@ -216,8 +216,8 @@ type Holder struct {
 	When string // the role's condition, which can vary by caller and request
 }
 
-// Who returns the grants that allow act, sorted by subject. API tokens are not included, because
-// they have no grants. A listed grant can still depend on scopes or a condition.
+// Who returns the grants that allow act, sorted by subject. The roles of API tokens are not
+// included. A listed grant can still depend on scopes or a condition.
 func (p *Policy) Who(act *Act) []Holder {
 	act.listed = p.listed
 	about := make(map[string]bool)

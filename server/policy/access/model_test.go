@@ -17,6 +17,7 @@ import (
 type plainRules struct {
 	roles  []record.Role
 	grants []record.Grant
+	now    record.LogTime
 }
 
 // plainAct is an Act in words.
@@ -102,17 +103,25 @@ func (m *plainRules) allows(c *exchange.Caller, a plainAct, h record.HeldRole) b
 }
 
 func (m *plainRules) may(c *exchange.Caller, a plainAct) bool {
-	if c.Method != methodJWT {
-		return slices.ContainsFunc(c.Roles, func(h record.HeldRole) bool { return m.allows(c, a, h) })
+	isToken := c.Method != methodJWT
+	if isToken && slices.ContainsFunc(c.Roles, func(h record.HeldRole) bool { return m.allows(c, a, h) }) {
+		return true
 	}
 	return slices.ContainsFunc(m.grants, func(g record.Grant) bool {
 		is := g.Subject == "anyone" || g.Subject == user(c.Principal.Subject) || g.Subject == "issuer:"+issuer || g.Subject == "client:"+issuer+"#"+c.ClientID ||
 			slices.ContainsFunc(c.Groups, func(name string) bool {
 				return g.Subject == group(name) || g.Subject == group("/a/...") && (name == "/a" || name == "/a/b")
 			})
-		return is && !slices.ContainsFunc(g.Scopes, func(s string) bool { return !slices.Contains(c.Scopes, s) }) && m.allows(c, a, g.Held())
+		if isToken {
+			is = c.ReceivesGrants && g.Subject == namedUser(c.Principal.Subject)
+		}
+		hasEnded := g.Expires != 0 && g.Expires <= m.now
+		lacksScope := slices.ContainsFunc(g.Scopes, func(s string) bool { return !slices.Contains(c.Scopes, s) })
+		return is && !hasEnded && !lacksScope && m.allows(c, a, g.Held())
 	})
 }
+
+func namedUser(name string) string { return "user:" + record.TokenIssuer + "#" + name }
 
 // some draws up to n different ones of a list.
 func some[T comparable](t *rapid.T, list []T, n int, what string) []T {
@@ -143,7 +152,7 @@ func TestTheCompiledRulesDecideAsTheirDefinition(t *testing.T) {
 	}
 	slices.Sort(texts)
 	rapid.Check(t, func(rt *rapid.T) {
-		m := new(plainRules)
+		m := &plainRules{now: 20}
 		names := []string{"user", "viewer", "admin"}
 		for i := range rapid.IntRange(0, 4).Draw(rt, "roles") {
 			r := record.Role{Name: fmt.Sprint("r", i), When: rapid.SampledFrom(texts).Draw(rt, "when")}
@@ -155,6 +164,7 @@ func TestTheCompiledRulesDecideAsTheirDefinition(t *testing.T) {
 			m.roles, names = append(m.roles, r), append(names, r.Name, r.Name)
 		}
 		subjects := []string{"anyone", user("u1"), user("u2"), group("g1"), group("g2"), group("/a"), group("/a/..."), "issuer:" + issuer, "client:" + issuer + "#desk"}
+		subjects = append(subjects, namedUser("u1"), namedUser("u1"), namedUser("u2"))
 		given := make(map[string]bool)
 		for range rapid.IntRange(0, 6).Draw(rt, "grants") {
 			g := record.Grant{Subject: rapid.SampledFrom(subjects).Draw(rt, "subject"), Role: rapid.SampledFrom(names).Draw(rt, "role")}
@@ -163,18 +173,23 @@ func TestTheCompiledRulesDecideAsTheirDefinition(t *testing.T) {
 			}
 			given[g.Subject+g.Role] = true
 			g.On, g.Scopes = some(rt, somePatterns, 2, "on"), some(rt, []string{"s1", "s2"}, 1, "scopes")
+			g.Expires = rapid.SampledFrom([]record.LogTime{0, 0, 10, 20, 30}).Draw(rt, "end")
 			m.grants = append(m.grants, g)
 		}
-		rules := policyWith(t, m.roles, m.grants)
+		rules := policyWith(t, m.roles, m.grants).from(m.now)
 		fewer := rules
 		if len(m.grants) > 0 {
-			fewer = policyWith(t, m.roles, m.grants[1:])
+			fewer = policyWith(t, m.roles, m.grants[1:]).from(m.now)
 		}
 		for range 50 {
 			c := *person(rapid.SampledFrom([]string{"u1", "u2", "u3"}).Draw(rt, "user"), some(rt, []string{"g1", "g2", "/a", "/a/b", "/ab"}, 3, "groups")...)
 			c.Scopes = some(rt, []string{"s1", "s2"}, 2, "has scopes")
-			if rapid.IntRange(0, 4).Draw(rt, "token") == 0 {
+			if rapid.IntRange(0, 2).Draw(rt, "token") == 0 {
 				c.Method = "token"
+				if rapid.Bool().Draw(rt, "without a provider") {
+					c.Principal.Issuer = record.TokenIssuer
+					c.ReceivesGrants = rapid.Bool().Draw(rt, "receives grants")
+				}
 				c.Roles = []record.HeldRole{{Role: rapid.SampledFrom(names).Draw(rt, "role of the token"), On: some(rt, somePatterns, 2, "on")}}
 			}
 			c = c.Identified()
@@ -209,7 +224,7 @@ func TestTheCompiledRulesDecideAsTheirDefinition(t *testing.T) {
 // couldWith reports whether a caller may do something with other arguments or more scopes.
 func (m *plainRules) couldWith(c *exchange.Caller, a plainAct) bool {
 	all := *c
-	free := plainRules{roles: m.roles}
+	free := plainRules{roles: m.roles, now: m.now}
 	for _, g := range m.grants {
 		g.Scopes = nil
 		free.grants = append(free.grants, g)

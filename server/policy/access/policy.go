@@ -113,7 +113,7 @@ func (p *Policy) expired(expires record.LogTime) bool { return expires != 0 && e
 
 // Of returns the permissions of c. Callers that no rule distinguishes get the same Rights.
 func (p *Policy) Of(c *exchange.Caller) *Rights {
-	key := c.Key()
+	key := rightsKey(c)
 	s := &p.known[key[0]%keyShards]
 	s.mu.RLock()
 	r := s.rights[key]
@@ -171,7 +171,9 @@ func (p *Policy) inEffect(h *heldRole, by *record.Grant) bool {
 // and conditions that are always false. The grant is nil for the roles of an API token.
 func (p *Policy) rolesOf(c *exchange.Caller) iter.Seq2[heldRole, *record.Grant] {
 	return func(yield func(heldRole, *record.Grant) bool) {
-		if c.Method != methodJWT { // an API token has only its own roles, not its principal's grants
+		subjects := p.subjectsOf(c)
+		if c.Method != methodJWT {
+			subjects = subjectsOfToken(c)
 			for _, h := range record.TokenRoles(c.Roles, c.Admin) {
 				if p.IsBuiltInApprover(h.Role) && !h.BuiltIn {
 					continue
@@ -180,9 +182,8 @@ func (p *Policy) rolesOf(c *exchange.Caller) iter.Seq2[heldRole, *record.Grant] 
 					return
 				}
 			}
-			return
 		}
-		for subject := range p.subjectsOf(c) {
+		for subject := range subjects {
 			for _, g := range p.grants[subject] {
 				r := p.role(g.Role)
 				if r == nil {

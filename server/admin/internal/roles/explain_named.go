@@ -66,6 +66,7 @@ func simulateTokens(n *lookup.Resolver, id record.Principal) (caller exchange.Ca
 	caller = working[0]
 	for _, other := range working[1:] {
 		caller.Roles = slices.Concat(record.TokenRoles(caller.Roles, caller.Admin), record.TokenRoles(other.Roles, other.Admin))
+		caller.ReceivesGrants = caller.ReceivesGrants || other.ReceivesGrants
 	}
 	return caller.Identified(), nil
 }

@@ -120,7 +120,7 @@ func (d *proposedChange) checkRevoke(held record.HeldRole) error {
 
 func (d *proposedChange) putGrants() error {
 	return operation.Each("grants", d.r.Grants, func(field string, spec *adminapi.GrantSpec) error {
-		subject, err := d.resolver.Subject(field+".subject", lookup.WithKind(spec.Subject))
+		subject, err := d.grantSubject(field+".subject", spec.Subject)
 		if err != nil {
 			return err
 		}
@@ -154,6 +154,9 @@ func (d *proposedChange) putGrants() error {
 			return err
 		}
 		if d.change("grant of "+g.Role+" to "+g.Subject, before, adminapi.GrantSpecOf(&g)) {
+			if err := d.checkNamedGrant(field+".subject", given); err != nil {
+				return err
+			}
 			d.command.PutGrants = append(d.command.PutGrants, g)
 			d.warnUnknownNames(showGrant(d.resolver, &g).Unknown, resourcesOf(parts))
 			d.warnUnknownUser(g.Subject, "apply to")
@@ -178,7 +181,7 @@ func LogTime(t adminapi.Time) record.LogTime {
 
 func (d *proposedChange) removeGrants() error {
 	return operation.Each("remove.grants", d.remove.Grants, func(field string, removed *adminapi.RemovedGrant) error {
-		subject, err := d.resolver.Subject(field+".subject", lookup.WithKind(removed.Subject))
+		subject, err := d.grantSubject(field+".subject", removed.Subject)
 		if _, stored := d.grant(lookup.WithKind(removed.Subject), removed.Role); err != nil && stored && d.CanSeeRule(operation.RoleNamed(removed.Role)) {
 			subject, err = lookup.WithKind(removed.Subject), nil // its issuer is no longer configured
 		}

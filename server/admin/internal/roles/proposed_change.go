@@ -31,6 +31,8 @@ type proposedChange struct {
 	grants   []record.Grant // sorted by subject and role
 	blocks   []record.Block // sorted by subject
 
+	tokens map[record.Principal][]record.Token // see tokensOf
+
 	r        *adminapi.AccessChange
 	remove   adminapi.AccessRemoval // what r removes, explicitly or through Only
 	named    map[string]bool        // the rules that r writes, keyed by ChangedRule.What

@@ -156,7 +156,11 @@ func (h *Handlers) prepareToken(ctx context.Context, c *operation.Call, r *admin
 	if err := h.checkCallerFacts(ctx, c, t, newSecret); err != nil {
 		return "", err
 	}
+	grants := grantOptions{revision: r.IfMatch, forUser: r.User != nil, newSecret: newSecret, handOver: r.HandOver}
 	if !newSecret {
+		if _, err := tieToGrants(ctx, c, t, grants); err != nil {
+			return "", err
+		}
 		return h.assignHolder(ctx, c, t, holderOptions{revision: r.IfMatch})
 	}
 	if err := h.checkRenewable(ctx, c, t); err != nil {
@@ -171,7 +175,14 @@ func (h *Handlers) prepareToken(ctx context.Context, c *operation.Call, r *admin
 	if err != nil {
 		return "", err
 	}
-	return warning, h.disconnectHolder(ctx, c, r.WriteOptions, t)
+	aboutGrants, err := tieToGrants(ctx, c, t, grants)
+	if err != nil {
+		return "", err
+	}
+	if warning != "" && aboutGrants != "" {
+		warning += "; "
+	}
+	return warning + aboutGrants, h.disconnectHolder(ctx, c, r.WriteOptions, t)
 }
 
 // checkRenewable returns an error if a new secret for t would not work. A token retains its creation

@@ -35,7 +35,7 @@ func tokenDocument(t *record.Token) any {
 	if t.Declared {
 		spec.Hash = adminapi.TokenHashPrefix + hex.EncodeToString(t.Hash)
 	}
-	if t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) {
+	if !t.HasOwnName() || fsm.IsNamedToken(t) {
 		spec.User = &shown.User
 	}
 	return spec

@@ -26,6 +26,9 @@ func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *admina
 	if _, err := h.assignHolder(ctx, c, &token, change); err != nil {
 		return adminapi.Token{}, adminapi.Info{}, err
 	}
+	if _, err := tieToGrants(ctx, c, &token, grantOptions{revision: revision, newSecret: !renewal}); err != nil {
+		return adminapi.Token{}, adminapi.Info{}, err
+	}
 	if !renewal {
 		options := adminapi.WriteOptions{IfMatch: revision, Override: r.Override}
 		if err := h.disconnectHolder(ctx, c, options, &token); err != nil {

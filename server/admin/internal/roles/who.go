@@ -46,7 +46,9 @@ func (h *Handlers) who(ctx context.Context, c *operation.Call, r *adminapi.WhoRe
 		}
 		for _, h := range tokenRoles(t) {
 			c := auth.HolderOf(t)
-			if c.Roles = []record.HeldRole{h}; t.Limited {
+			c.Roles = []record.HeldRole{h}
+			c.ReceivesGrants = false // the list has the grants already
+			if t.Limited {
 				c.Inherited = []exchange.Caller{*holder.TokenUser()}
 			}
 			e := q.policy.ExplainHeld(&c, q.act)

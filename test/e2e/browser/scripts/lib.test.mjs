@@ -219,7 +219,7 @@ test('subjects and resources have names', () => {
 	issuers.set('corp', 'https://id.example');
 	learnNames({ 'user:https://id.example#u1': 'Ann (corp#u9) <ann@example.org>', 'user:https://id.example#u2': 'Ann ‹ann@example.org› (corp#u2)' });
 	assert.equal(subjectsText(['user:corp#u1', 'user:https://id.example#u2', 'group:https://id.example#a#b', 'issuer:corp', 'user:mcpraft#ci', 'odd']),
-		'Ann (corp#u9) (ann@example.org), Ann ‹ann@example.org› (corp#u2), a#b (group at corp), Everyone at corp, ci (API token), odd');
+		'Ann (corp#u9) (ann@example.org), Ann ‹ann@example.org› (corp#u2), a#b (group at corp), Everyone at corp, ci (API token holder), odd');
 	assert.equal(resourcesText(['*', 'server/crm', 'tool/crm/a/b', 'crm__get__all', 'tool/*/*', '!crm__x', 'role/user']), 'All servers, crm, a/b of crm, get__all of crm, All tools of any server, !crm__x, role/user');
 });
 

@@ -80,7 +80,7 @@ const addServer = () => import('./server-add.js').then(({ AddServer }) => openDi
 
 /** addGrant opens the form of a new grant. Without an identity provider, it first offers API tokens. @param {{subject?: string, on?: string[]}} [values] */
 function addGrant(values) {
-	const openGrant = () => openEditor('grant', undefined, undefined, { values: { role: 'user', ...values } });
+	const openGrant = (subject = values?.subject) => openEditor('grant', undefined, undefined, { values: { role: 'user', ...values, subject } });
 	if (issuers.size || values?.subject || !can(kinds.token.put)) return openGrant();
 	const openToken = (/** @type {string | undefined} */ name, /** @type {import('./spec.js').Proposal} */ proposal) => openEditor('token', name, undefined, proposal);
 	return import('./grant-token.js').then(({ GrantByToken }) => openDialog(GrantByToken, { on: values?.on, isManaged: (name) => !!ownerOf('token', name), openToken, openGrant }), cannotOpen);

@@ -27,7 +27,8 @@ export function describeSubject(subject) {
 	const provider = plain(issuerName(issuer));
 	const known = plain(names.get(`${kind}:${issuer}#${name}`));
 	if (subject === 'anyone') return { label: 'Anyone', detail: 'Every authenticated caller', icon: 'group' };
-	if (kind === 'token' || (kind === 'user' && issuer === 'mcpraft')) return { label: plain(name), detail: 'API token', icon: 'key' };
+	if (kind === 'token') return { label: plain(name), detail: 'API token', icon: 'key' };
+	if (kind === 'user' && issuer === 'mcpraft') return { label: plain(name), detail: 'API token holder', icon: 'user' };
 	switch (kind) {
 		case 'issuer':
 			return { label: `Everyone at ${provider}`, icon: 'group' };
