@@ -11,7 +11,7 @@ import (
 )
 
 // RulesOut reports whether no role allows the MCP request act to a caller whose token is not at hand. It
-// reads only the Principal, ClientID and Creators of c, and takes the rest from the user's records.
+// reads only the Principal, ClientID, Creators and Holding of c, and takes the rest from the user's records.
 // Conditions and scopes count as met. The result is false while the node loads a change to the rules,
 // after which it notifies its watchers.
 func (a *Access) RulesOut(ctx context.Context, c *exchange.Caller, act *Act) (bool, error) {
@@ -38,7 +38,8 @@ func (a *Access) RulesOut(ctx context.Context, c *exchange.Caller, act *Act) (bo
 		if err != nil {
 			return false, err
 		}
-		if t.Principal != c.Principal || c.Creators != nil && !slices.Equal(t.Creators, c.Creators) {
+		isOtherHolder := c.Creators != nil && t.Held().Holder != c.Holding.Holder
+		if t.Principal != c.Principal || isOtherHolder {
 			continue
 		}
 		static = false
