@@ -133,6 +133,14 @@ func samples() map[string]any {
 			Alias: "files", Seen: &Seen{Key: SeenKey, Generation: 4, Pages: 2}, Approved: [][]byte{bytes.Repeat([]byte{0xab}, SliceDigestBytes)},
 			Rejected: [][]byte{bytes.Repeat([]byte{0xcd}, SliceDigestBytes)}, By: alice, At: 2 << 40, Revision: 6,
 		},
+		"token-holder": &Token{
+			Name: "laptop", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), Principal: alice, Grants: GrantsAdded,
+			Holding: &Holding{Holder: Holder{Term: 1, Delegate: 2}, Since: 3, SharesUntil: 4, Passed: 5},
+		},
+		"user-holder":     &User{Principal: alice, Term: 1},
+		"session-holder":  &Session{ID: "s", Principal: alice, State: Active, TTL: 1000, Holder: Holder{Term: 1, Delegate: 2}},
+		"approval-holder": &Approval{Requester: Party{Principal: alice}, Server: "crm", Tool: "delete", Guardrails: []string{"confirm"}, Self: true, DecideWithin: 60_000, UseWithin: 60_000, Binding: ID{1}, Holder: Holder{Term: 1, Delegate: 2}},
+		"files-holder":    &Files{ID: FilesID{Alias: "notes", User: alice, Holder: Holder{Term: 1, Delegate: 2}}, Node: "node-1", FirstUsed: 3},
 		"review-lasting": &Review{
 			Alias: "files", RejectedTools: []uint32{8},
 			History: ToolHistory{Waiting: []uint32{7}, Removed: []string{"refund"}, Last: &Seen{Generation: 5, Pages: 1}, Pin: PinChanges, Overrides: []ToolOverride{{Tools: []string{"refund"}, Hint: HintDestructive}}},
@@ -442,6 +450,11 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if name == "user-browser" || field.Name == "BrowserSignedOut" {
 				skip = (name == "user-browser") != (field.Name == "BrowserSignedOut")
+			}
+			if holder := slices.Contains([]string{"Holder", "Holding", "Grants", "Term", "FirstUsed"}, field.Name); strings.HasSuffix(name, "-holder") {
+				skip = !holder
+			} else if holder && value.Field(i).IsZero() {
+				skip = slices.Contains([]string{"token", "user", "session", "approval", "files"}, strings.Split(name, "-")[0])
 			}
 			skip = skip || name == "user" && i > 2 // see user-identity
 			skip = skip || name == "settings" && field.Name == "Backend"

@@ -3,24 +3,27 @@ package cluster
 import (
 	"testing"
 
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
-	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 )
 
 func TestAServerThatIsAddedAgainHasItsPinAndFixedArguments(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
+		server := mcp.NewServer(&mcp.Implementation{Name: "crm"}, nil)
+		echoArguments(server, "issues", ownerArgument)
+		url := fakes.ServeLarge(t, server)
 		c := clustertest.Start(t, 1)
 		c.AwaitClusterVersion(fsm.MaxVersion)
-		_, url := fakes.StartServer(t, fakeserver.Modern)
 		restrictions := func() (pin string, overrides int) {
 			var u adminapi.Upstream
 			c.RunJSON(&u, "upstreams", "show", "crm")
 			return u.Pin, len(u.Overrides)
 		}
-		c.MustAll("upstreams add crm "+url+" --pin changes", "tools override crm__echo --set text=acme --yes")
+		c.MustAll("upstreams add crm "+url+" --pin changes --wait 1m", "tools override crm__issues --set owner=acme --yes")
 
 		c.MustAll("upstreams rm crm", "upstreams add crm "+url)
 		if pin, overrides := restrictions(); pin != "changes" || overrides != 1 {
