@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/server/identity/authserver"
 	"github.com/mcpraft/mcpraft/server/identity/challenges"
+	"github.com/mcpraft/mcpraft/server/identity/leavers"
 	"github.com/mcpraft/mcpraft/server/identity/provisioning"
 	"github.com/mcpraft/mcpraft/server/identity/scim"
 	"github.com/mcpraft/mcpraft/server/identity/users"
@@ -151,6 +152,26 @@ func (s *dataPlane) tokenWorks(view *fsm.View, t *record.Token) (bool, error) {
 	u, err := view.UserOrNew(0, t.Principal)
 	err = cmp.Or(err, s.binder().BindUser(view, &u, &holder))
 	return !auth.IsRevoked(view, &u, t) && s.access.Now().Blocked(&holder) == nil, err
+}
+
+// buildLeavers creates the worker that stops the processes of users who have lost access.
+func (s *dataPlane) buildLeavers() {
+	processes := func() []leavers.Process {
+		var list []leavers.Process
+		for _, p := range s.upstreams.UserProcesses() {
+			list = append(list, leavers.Process(p))
+		}
+		return list
+	}
+	s.leavers = leavers.New(s.node, leavers.Config{
+		Processes:  processes,
+		Binder:     s.binder(),
+		Static:     s.c.Auth.Static,
+		IsBlocked:  func(c *exchange.Caller) bool { return s.access.Now().Blocked(c) != nil },
+		TokenWorks: s.tokenWorks,
+		Logger:     s.log,
+	})
+	s.auth.Watch(s.leavers.Recheck)
 }
 
 // buildUsers creates the directory of users.

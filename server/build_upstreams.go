@@ -12,7 +12,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/net/outbound"
-	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/calls/session"
@@ -76,8 +75,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 	upstreamRecords.Follow(s.node.Watch, s.upstreams.Changed)
 	s.registry.MustRegister(s.upstreams.Collector())
 	s.watchClientProcesses()
-	s.callersChanged = make(chan struct{}, 1)
-	s.auth.Watch(func() { wait.Wake(s.callersChanged) })
+	s.buildLeavers()
 	return nil
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/identity/authserver"
 	"github.com/mcpraft/mcpraft/server/identity/challenges"
 	"github.com/mcpraft/mcpraft/server/identity/keyring"
+	"github.com/mcpraft/mcpraft/server/identity/leavers"
 	"github.com/mcpraft/mcpraft/server/identity/provisioning"
 	"github.com/mcpraft/mcpraft/server/identity/scim"
 	"github.com/mcpraft/mcpraft/server/identity/users"
@@ -94,7 +95,7 @@ type dataPlane struct {
 	installer       *packages.Installer
 	placement       *placement.Placement
 	homes           *homes.Store
-	callersChanged  chan struct{} // capacity 1; wakes stopEndedProcesses
+	leavers         *leavers.Stopper
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams
 	clientLists     *catalog.ClientLists

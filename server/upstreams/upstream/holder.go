@@ -36,8 +36,8 @@ type UserProcess struct {
 	PerSession bool           // the process serves one session of the user
 	Acquired   record.LogTime // when this node got its claim
 
-	up  *upstream
-	key sessionKey
+	// Stop stops the process without waiting for its calls, and releases its claim. Its home remains.
+	Stop func(ctx context.Context, reason string)
 }
 
 // UserProcesses lists the processes on this node that serve one user each.
@@ -54,8 +54,7 @@ func (u *Upstreams) UserProcesses() []UserProcess {
 				Holder:     k.holder,
 				PerSession: k.mode == modePerSession,
 				Acquired:   claim.Acquired,
-				up:         up,
-				key:        k,
+				Stop:       func(ctx context.Context, reason string) { up.stopUserProcess(ctx, k, reason) },
 			})
 		}
 	}
@@ -77,10 +76,9 @@ func (up *upstream) userProcessKeys() []sessionKey {
 	return keys
 }
 
-// Stop stops the process without waiting for its calls, and releases its claim. Its home remains.
-func (p *UserProcess) Stop(ctx context.Context, reason string) {
-	name := p.up.claimName(p.key)
-	p.up.log.Info("stopping a user's process", "claim", name, "reason", reason)
-	p.up.ups.children.table.Slot(name).Log.Say("mcpraft: stopping, because " + reason)
-	p.up.endHeld(ctx, p.key, nil)
+func (up *upstream) stopUserProcess(ctx context.Context, k sessionKey, reason string) {
+	name := up.claimName(k)
+	up.log.Info("stopping a user's process", "claim", name, "reason", reason)
+	up.ups.children.table.Slot(name).Log.Say("mcpraft: stopping, because " + reason)
+	up.endHeld(ctx, k, nil)
 }
