@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"path/filepath"
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -29,7 +30,15 @@ func TestAServerThatIsAddedAgainHasItsPinAndFixedArguments(t *testing.T) {
 		if pin, overrides := restrictions(); pin != "changes" || overrides != 1 {
 			t.Errorf("the server has the pin %q and %d overrides", pin, overrides)
 		}
-		c.MustAll("upstreams rm crm", "tools forget crm --yes", "upstreams add crm "+url)
+		c.Must("upstreams", "rm", "crm")
+		document := "kind: upstream\nname: crm\nspec:\n  url: " + url + "\n"
+		apply := "apply --owner files -f " + filepath.Join(c.Dir, "crm.yaml")
+		c.WriteFile("crm.yaml", document)
+		c.Says(5, apply, "restricting overrides", `"set":{"owner":"acme"}`)
+		c.WriteFile("crm.yaml", document+"  overrides: [{\"tools\":[\"issues\"],\"set\":{\"owner\":\"acme\"}}]\n")
+		c.Says(5, apply, "pin: changes")
+
+		c.MustAll("tools forget crm --yes", "upstreams add crm "+url)
 		if pin, overrides := restrictions(); pin == "changes" || overrides != 0 {
 			t.Errorf("after tools forget, the server has the pin %q and %d overrides", pin, overrides)
 		}

@@ -2,6 +2,7 @@ package upstreams
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -114,9 +115,35 @@ func resolveUpstreamDocument(_ *objects.Planner, d *objects.Document) error {
 	return nil
 }
 
+// checkRetainedRestrictions rejects a new upstream whose document is silent about the pin or the overrides of the
+// removed upstream with its name. A command inherits them, but the next apply would remove them again.
+func checkRetainedRestrictions(p *objects.Planner, d *objects.Document) error {
+	review, err := p.View.Review(0, d.Name)
+	if err != nil {
+		return err
+	}
+	spec := d.Value.(*adminapi.UpstreamDocument)
+	const afresh = "to start afresh, run: mcpraft tools forget %s"
+	if spec.Overrides == nil && len(review.History.Overrides) > 0 {
+		overrides, _ := json.Marshal(review.History.Overrides) // cannot fail
+		return fault.New(fault.Conflict, "cannot add the server without overrides: the removed server of that name had restricting overrides").
+			WithHint("to keep them, add overrides: %s; "+afresh, overrides, d.Name)
+	}
+	if spec.Pin == "" && pinStrength[review.History.Pin] > pinStrength[record.PinReport] {
+		return fault.New(fault.Conflict, "cannot add the server without a pin: the removed server of that name had the pin %s", review.History.Pin).
+			WithHint("to keep it, add pin: %s; to release its held tools, add pin: report; "+afresh, review.History.Pin, d.Name)
+	}
+	return nil
+}
+
 func (h *Handlers) putUpstreamDocument(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
 	r, u := upstreamRequest(d), objects.RecordOf[record.Upstream](old)
 	r.WriteOptions = old.IfMatch()
+	if old == nil {
+		if err := checkRetainedRestrictions(p, d); err != nil {
+			return err
+		}
+	}
 	if err := h.checkFormerKey(p, u, new(r.Record(r.Alias))); err != nil {
 		return err
 	}
