@@ -433,3 +433,17 @@ func TestReviewsThatRestrictNothingAreDeletedFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestAToolThatTakesAFormerNameWaits(t *testing.T) {
+	inShop(t, func(m *shopModel) {
+		m.others = []string{"legacy"}
+		m.relist()
+		m.decide("legacy", true)
+		m.others = nil
+		m.relist()
+		fixAmount(m)
+		m.name = "legacy"
+		m.relist()
+		m.expect("under a former name", "legacy", true)
+	})
+}

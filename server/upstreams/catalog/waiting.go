@@ -48,6 +48,7 @@ func (h *history) compare(view *fsm.View, former, listed []record.ListItem) (com
 		waits[id] = true
 	}
 	depended := make(map[uint32]bool)
+	wasListed := make(map[string]bool)
 	for _, i := range toolsIn(former) {
 		id := waitingID(i.Name)
 		if waits[id] && HashOf(Tool, i.Raw) == HashOf(Tool, known[i.Name]) {
@@ -57,6 +58,7 @@ func (h *history) compare(view *fsm.View, former, listed []record.ListItem) (com
 			depended[id] = true
 		}
 		known[i.Name] = i.Raw
+		wasListed[i.Name] = true
 	}
 	absent := maps.Clone(waits)
 	for _, name := range toolNames(listed) {
@@ -66,7 +68,10 @@ func (h *history) compare(view *fsm.View, former, listed []record.ListItem) (com
 	newNamesWait := guard.Names || len(absent) > 0 || len(depended) > 0
 	for _, i := range toolsIn(listed) {
 		before, isKnown := known[i.Name]
-		if waits[waitingID(i.Name)] || !isKnown && newNamesWait || losesArgument(guard, i.Name, before, i.Raw) {
+		// A name that returns with another definition can stand for another tool.
+		returnsChanged := len(former) > 0 && !wasListed[i.Name] && HashOf(Tool, i.Raw) != HashOf(Tool, before)
+		isNew := !isKnown || returnsChanged
+		if waits[waitingID(i.Name)] || isNew && newNamesWait || losesArgument(guard, i.Name, before, i.Raw) {
 			c.waiting = append(c.waiting, waitingID(i.Name))
 		}
 	}
