@@ -50,7 +50,7 @@ func (s *sequence) renameTool() {
 		return
 	}
 	s.counts["renamed tools"]++
-	for _, command := range []string{r.undo, "upstreams rm crm-pay", "token revoke pay"} {
+	for _, command := range []string{r.undo, "upstreams rm crm-pay", "tools forget crm-pay --yes", "token revoke pay"} {
 		s.must(root, strings.Fields(command)...)
 	}
 }
