@@ -77,8 +77,8 @@ func (u NamedUser) Cursor() string {
 
 // Matches reports whether the name of u contains each word of query, in any case.
 func (u NamedUser) Matches(query string) bool {
-	name := strings.ToLower(u.Principal.Subject)
-	for word := range strings.FieldsSeq(strings.ToLower(query)) {
+	name := record.Lower(u.Principal.Subject)
+	for word := range strings.FieldsSeq(record.Lower(query)) {
 		if !strings.Contains(name, word) {
 			return false
 		}
