@@ -25,7 +25,7 @@ var sampleEntry = &entry{
 func TestBytesAreThoseOfTheFormat(t *testing.T) {
 	r := search("alice", 1)
 	public := publicKey(&r, 8, 2)
-	private := public.of(r.Principal, "")
+	private := public.of(r.Principal, &r.Holding, "")
 	encoded, err := sampleEntry.encode()
 	if err != nil {
 		t.Fatal(err)
@@ -86,8 +86,9 @@ func TestEverythingElseMatters(t *testing.T) {
 		change(&r)
 		k := publicKey(&r, 1, 1)
 		for _, k := range []key{
-			k, publicKey(&r, 2, 1), publicKey(&r, 1, 2), k.of(record.Principal{}, ""),
-			k.of(record.Principal{Issuer: "a", Subject: "bc"}, ""), k.of(record.Principal{Issuer: "ab", Subject: "c"}, ""), k.of(record.Principal{Issuer: "a", Subject: "b"}, "c"),
+			k.of(record.Principal{}, &record.Holding{Since: 1}, ""), k.of(record.Principal{}, &record.Holding{Holder: record.Holder{Term: 1}}, ""),
+			k, publicKey(&r, 2, 1), publicKey(&r, 1, 2), k.of(record.Principal{}, &r.Holding, ""),
+			k.of(record.Principal{Issuer: "a", Subject: "bc"}, &r.Holding, ""), k.of(record.Principal{Issuer: "ab", Subject: "c"}, &r.Holding, ""), k.of(record.Principal{Issuer: "a", Subject: "b"}, &r.Holding, "c"),
 		} {
 			if before, ok := seen[k]; ok {
 				t.Errorf("changes %d and %d have a key in common", before, i)

@@ -110,7 +110,7 @@ func sharedTakesNoRoom(t *testing.T, w *world) {
 	for i := range record.DefaultSessionSettings().MaxPerPrincipal - 1 {
 		n.common(everybody, "up", fmt.Sprintf(`{"%d":{}}`, i))
 	}
-	_, err := n.Sessions.sharedSession(n.ctx, alice, everybody, "up", []byte(`{"more":{}}`))
+	_, err := n.Sessions.sharedSession(n.ctx, alice, everybody, record.Holder{}, "up", []byte(`{"more":{}}`))
 	wantKind(t, err, fault.Overloaded, "one session too many")
 	if got := n.common(everybody, "up", "{}").Record.ID; got != first {
 		t.Errorf("the first has been replaced by %s", got)

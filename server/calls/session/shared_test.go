@@ -21,7 +21,7 @@ var commonStories = []clusterStory{
 
 func (n *testNode) common(p record.Principal, alias, capabilities string) *Live {
 	n.w.t.Helper()
-	l, err := n.Sessions.sharedSession(n.ctx, p, p, alias, []byte(capabilities))
+	l, err := n.Sessions.sharedSession(n.ctx, p, p, record.Holder{}, alias, []byte(capabilities))
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func commonIsTheSameEverywhere(t *testing.T, w *world) {
 
 	w.Append(alice, suspendByAdmin(b.common(alice, "up", "{}")))
 	synctest.Wait()
-	_, err := b.Sessions.sharedSession(b.ctx, alice, alice, "up", []byte("{}"))
+	_, err := b.Sessions.sharedSession(b.ctx, alice, alice, record.Holder{}, "up", []byte("{}"))
 	wantKind(t, err, fault.Forbidden, "a session that an administrator suspended")
 }
 
@@ -111,7 +111,7 @@ func commonIsMadeInTurn(t *testing.T, w *world) {
 		{alice, `{"a":{}}`, 0}, // it is there
 		{bob, `{"b":{}}`, 0},
 	} {
-		_, err := n.Sessions.sharedSession(n.ctx, step.caller, everybody, "up", []byte(step.capabilities))
+		_, err := n.Sessions.sharedSession(n.ctx, step.caller, everybody, record.Holder{}, "up", []byte(step.capabilities))
 		wantKind(t, err, step.want, step.caller.Subject+" with "+step.capabilities)
 	}
 }

@@ -137,7 +137,12 @@ func TestOwnCallsOmitTheFormerHolderOfAnID(t *testing.T) {
 	former, next := callEvent(time.Now().Add(-time.Hour), "former", ok), callEvent(time.Now(), "next", ok)
 	former.User, next.User = UserOf(user), UserOf(user)
 	b.write(t, "n1", nil, former, next)
-	own, err := b.readers["n1"].CallsOf(t.Context(), viewOf(t, b.replica), user, 0)
+	view := viewOf(t, b.replica)
+	heldSince, err := view.HeldSince(0, user)
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, err := b.readers["n1"].CallsOf(t.Context(), view, user, heldSince)
 	if err != nil || len(own.Calls) != 1 || own.Calls[0].RequestID != "next" {
 		t.Errorf("got %+v, %v", own, err)
 	}

@@ -55,8 +55,18 @@ func TestEveryListOfARuleHasADecision(t *testing.T) {
 		decided = append(decided, strings.Fields(fields)...)
 	}
 	records := []any{
-		record.Guardrail{}, record.Limit{}, record.Role{}, record.Grant{}, record.GrantPart{}, record.HeldRole{}, record.Virtual{},
-		record.VirtualItem{}, record.HiddenTools{}, record.Upstream{}, record.ToolOverride{}, record.AuditRule{},
+		record.Guardrail{},
+		record.Limit{},
+		record.Role{},
+		record.Grant{},
+		record.GrantPart{},
+		record.HeldRole{},
+		record.Virtual{},
+		record.VirtualItem{},
+		record.HiddenTools{},
+		record.Upstream{},
+		record.ToolOverride{},
+		record.AuditRule{},
 	}
 	for _, r := range records {
 		of := reflect.TypeOf(r)
