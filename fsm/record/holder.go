@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 )
 
 // A Holder distinguishes the people who act under one user ID. Together with the ID, it is the key of
@@ -30,9 +31,10 @@ func (h Holder) Suffix() string {
 	return fmt.Sprintf("\x00holder %d %d", h.Term, h.Delegate)
 }
 
-// DelegateOf returns the Holder.Delegate of the tokens that a creator makes for other users.
-func DelegateOf(creator Principal, holder Holder) uint64 {
-	return hashOfDelegate("creator", creator, holder.Suffix())
+// DelegateOf returns the Holder.Delegate of the tokens that a creator makes for other users. A time other than 0
+// makes the result unique.
+func DelegateOf(creator Principal, holder Holder, at LogTime) uint64 {
+	return hashOfDelegate("creator", creator, holder.Suffix(), strconv.FormatUint(uint64(at), 10))
 }
 
 // ImpliedDelegate returns the holder of a delegated token that has no Holding.

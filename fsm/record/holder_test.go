@@ -19,7 +19,7 @@ func TestATokenWithoutAHoldingKeepsOnlyTheHomesThatItHad(t *testing.T) {
 	}
 }
 
-// These values name directories and are stored in tokens.
+// These values name directories.
 func TestTheKeysOfHoldersNeverChange(t *testing.T) {
 	ann := Principal{Issuer: "corp", Subject: "ann"}
 	ops := Principal{Issuer: TokenIssuer, Subject: "ops"}
@@ -27,7 +27,6 @@ func TestTheKeysOfHoldersNeverChange(t *testing.T) {
 		"3302ac64d4edd3c8cf0a343c": {},
 		"03966f99a800b8f15e4d87b3": {Term: 9},
 		"ec845b023a491fe8090f4676": ImpliedDelegate([]Principal{ops}),
-		"af39790435933f0f0da4c29f": {Delegate: DelegateOf(ops, Holder{Term: 9})},
 	} {
 		if got := (FilesID{User: ann, Holder: holder}).Owner(); got != want {
 			t.Errorf("the owner for %+v is %s, want %s", holder, got, want)

@@ -129,7 +129,10 @@ type TokenDocument struct {
 	KeepSecret bool `json:"keep_secret,omitempty" title:"Keep the stored secret" impact:"known"`
 
 	// Let a new hash reach the existing files of the token's user.
-	HandOver bool `json:"hand_over,omitempty" title:"Hand over existing files" impact:"known"`
+	HandOver bool `json:"hand_over,omitempty" since:"9" title:"Hand over existing files" impact:"known"`
+
+	// The ID of the homes to hand over, if several holders of the user's ID have homes.
+	Home string `json:"home,omitempty" since:"9" title:"Home to hand over" impact:"known"`
 
 	// At most 366 days from now.
 	Expires Time `json:"expires,omitzero" title:"Expires" impact:"unknown"`

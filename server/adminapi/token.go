@@ -31,7 +31,10 @@ type TokenSpec struct {
 
 	// Whether the token reaches the existing homes of its user, or of the last holder of its name. It needs the
 	// permission upstreams.move_files on their servers.
-	HandOver bool `cbor:"19,keyasint,omitempty" json:"hand_over,omitempty"`
+	HandOver bool `cbor:"19,keyasint,omitempty" json:"hand_over,omitempty" since:"9"`
+
+	// The `id` of the homes to hand over, as in `Files`. It is needed if several holders of the user's ID have homes.
+	Home string `cbor:"20,keyasint,omitempty" json:"home,omitempty" since:"9"`
 }
 
 // A Token is a stored API token without its secret, which cannot be read back.

@@ -14,6 +14,9 @@ type TokenRotation struct {
 	// Whether the new secret reaches the token's homes. If the token has homes and the caller is not its holder, the
 	// rotation requires this field, and the permission upstreams.move_files on their servers.
 	HandOver bool `cbor:"13,keyasint,omitempty" json:"hand_over,omitempty"`
+
+	// The `id` of the homes to hand over, as in `Files`. They replace the token's homes, which remain stored.
+	Home string `cbor:"14,keyasint,omitempty" json:"home,omitempty"`
 }
 
 // DetailHomes is the key in the details of an error that counts the homes which a new secret would reach.

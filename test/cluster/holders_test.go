@@ -27,10 +27,11 @@ import (
 // A notebook is a stdio server whose calls are numbered. The tool write adds its number to a file in the home, and
 // the tool open adds it to the memory of the process. Both return all numbers in that place.
 type notebook struct {
-	mu    sync.Mutex
-	calls int
-	homes map[net.Conn]string
-	pages map[net.Conn]string
+	mu       sync.Mutex
+	calls    int
+	lastHome string // of the latest write
+	homes    map[net.Conn]string
+	pages    map[net.Conn]string
 }
 
 func (n *notebook) respond(conn net.Conn, method string, params []byte) string {
@@ -47,7 +48,8 @@ func (n *notebook) respond(conn net.Conn, method string, params []byte) string {
 		if tool, _ := mcp.Text(mcp.Field(params, "name")); tool == "open" {
 			n.pages[conn] = text
 		} else {
-			file := filepath.Join(n.homes[conn], "notes")
+			n.lastHome = n.homes[conn]
+			file := filepath.Join(n.lastHome, "notes")
 			notes, _ := os.ReadFile(file)
 			text = string(notes) + fmt.Sprint(" ", n.calls)
 			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -59,17 +61,25 @@ func (n *notebook) respond(conn net.Conn, method string, params []byte) string {
 	return faultyResult(method)
 }
 
+func (n *notebook) lastHomeID() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return filepath.Base(n.lastHome)
+}
+
 // A holderWorld is a cluster with a notebook, and a model of who must see which numbers.
 type holderWorld struct {
 	*logintest.SignInCluster
+	server *notebook
 	idp    fakes.Provider
 	admins map[string]*clustertest.Cluster
 
-	tokens map[string]*heldToken // by name
-	notes  map[string][]string   // by holder
-	pages  map[string][]string   // by holder
-	former map[string]string     // by token name, the latest holder who has written notes
-	terms  int
+	tokens  map[string]*heldToken // by name
+	notes   map[string][]string   // by holder
+	pages   map[string][]string   // by holder
+	former  map[string]string     // by token name, the latest holder who has written notes
+	homeIDs map[string]string     // by holder
+	terms   int
 }
 
 type heldToken struct{ secret, holder, creator, user string }
@@ -85,6 +95,8 @@ func newHolderWorld(t *testing.T) *holderWorld {
 	c.AddCommand("notes", "--isolation", "per_principal")
 	w := &holderWorld{
 		SignInCluster: c,
+		server:        server,
+		homeIDs:       make(map[string]string),
 		idp:           idp,
 		admins:        map[string]*clustertest.Cluster{"bootstrap": c.Cluster},
 		tokens:        make(map[string]*heldToken),
@@ -131,6 +143,7 @@ func (w *holderWorld) use(secret, holder, tool string) {
 	model[holder] = append(earlier, own)
 	if name, _, ownName := strings.Cut(holder, " term "); ownName && tool == "write" {
 		w.former[name] = holder
+		w.homeIDs[holder] = w.server.lastHomeID()
 	}
 }
 
@@ -140,12 +153,18 @@ func (w *holderWorld) create(name, user, creator string, handOver bool) {
 	holder := fmt.Sprint(name, " term ", w.terms)
 	if user != "" {
 		args = append(args, "--for", "corp#"+user)
-		holder = user + " by " + creator
+		holder = w.delegateOf(user, creator)
 	} else if handOver && len(w.notes[w.former[name]]) > 0 {
-		args = append(args, "--hand-over")
 		holder = w.former[name]
+		args = append(args, "--hand-over", "--home", w.homeIDs[holder])
 	}
 	w.tokens[name] = &heldToken{strings.TrimSpace(w.admins[creator].Must(args...)), holder, creator, user}
+}
+
+// delegateOf returns a holder for a new secret. The user has a home, so it is never an existing holder.
+func (w *holderWorld) delegateOf(user, creator string) string {
+	w.terms++
+	return fmt.Sprint(user, " by ", creator, " ", w.terms)
 }
 
 // endPagesWithoutToken models that a process stops with the last token of its holder.
@@ -195,7 +214,7 @@ func (w *holderWorld) rotate(name, by string, handOver bool) {
 		delete(w.pages, old)
 		return
 	}
-	token.holder = token.user + " by " + by
+	token.holder = w.delegateOf(token.user, by)
 	w.endPagesWithoutToken(old)
 }
 
@@ -249,6 +268,7 @@ func (w *holderWorld) step(r *rand.Rand) {
 func TestEachHolderSeesOnlyItsOwnFilesAndProcess(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		w := newHolderWorld(t)
+		w.use(w.jwt("ann"), "ann", "write")
 		r := rand.New(rand.NewPCG(140, 0))
 		for range 50 {
 			w.step(r)
@@ -279,7 +299,23 @@ func TestASecondTokenOfANamedUserReachesNoFilesUnlessTheyAreHandedOver(t *testin
 
 		w.MustAll("token revoke laptop", "token revoke own", "token revoke phone", "token revoke helpdesk")
 		w.Says(0, "upstreams files", "token/bob (earlier)")
-		w.Says(0, "token create next --for mcpraft#bob", "earlier holder", "--hand-over", "--discard")
+		w.Says(0, "token create next --for mcpraft#bob", "starts with empty homes", "token rotate next --hand-over --home "+w.server.lastHomeID())
+	})
+}
+
+func TestTheHomeOfAReplacedTokenCanBeHandedOver(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		w := newHolderWorld(t)
+		create := func(line string) string { return strings.TrimSpace(w.Says(0, "token create "+line+" --for corp#ann")) }
+		w.use(create("laptop"), "laptop", "write")
+		laptopHome := w.server.lastHomeID()
+		w.use(create("helpdesk"), "helpdesk", "write")
+		w.Must("token", "revoke", "laptop")
+
+		w.Says(5, "token create next --for corp#ann --hand-over", "2 holders", "--home", laptopHome)
+		w.Says(3, "token create next --for corp#ann --hand-over --home 00", "no home with that ID")
+		w.use(create("next"), "next", "write")
+		w.use(strings.TrimSpace(w.admins["ops"].Must("token", "rotate", "next", "--hand-over", "--home", laptopHome)), "laptop", "write")
 	})
 }
 

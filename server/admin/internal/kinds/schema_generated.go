@@ -117,6 +117,7 @@ var fieldHelp = map[string]string{
 	"adminapi.TokenDocument.Hash":                "The hash that mcpraft token create --offline prints.",
 	"adminapi.TokenDocument.KeepSecret":          "Use the secret that the cluster already stores.",
 	"adminapi.TokenDocument.HandOver":            "Let a new hash reach the existing files of the token's user.",
+	"adminapi.TokenDocument.Home":                "The ID of the homes to hand over, if several holders of the user's ID have homes.",
 	"adminapi.TokenDocument.Expires":             "At most 366 days from now.",
 	"adminapi.TokenDocument.User":                "The identity of the token's holder; empty means a user with the token's name.",
 	"adminapi.TokenDocument.ClientID":            "The client that access rules and rate limits see.",

@@ -118,8 +118,15 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	c.AwaitIndex(ctx, info.Index)
 	return adminapi.CreatedToken{
 		Name: r.Name, Token: secret.Text, Expires: adminapi.TimeOf(token.Expires.Time()), Revision: outcome.Revision,
-		Warning: cmp.Or(warning, caveat, aboutFiles),
+		Warning: joinWarnings(cmp.Or(warning, caveat), aboutFiles),
 	}, info, nil
+}
+
+func joinWarnings(first, second string) string {
+	if first == "" || second == "" {
+		return first + second
+	}
+	return first + "; " + second
 }
 
 // tokenRecord converts spec, except for its roles and its lifetime. issuers is as in Config.
@@ -171,7 +178,7 @@ func (h *Handlers) prepareToken(ctx context.Context, c *operation.Call, r *admin
 		return "", err
 	}
 	t.Creators = creators
-	warning, err := h.assignHolder(ctx, c, t, holderOptions{revision: r.IfMatch, newSecret: true, handOver: r.HandOver})
+	warning, err := h.assignHolder(ctx, c, t, holderOptions{revision: r.IfMatch, newSecret: true, handOver: r.HandOver, home: r.Home})
 	if err != nil {
 		return "", err
 	}

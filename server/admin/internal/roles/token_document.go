@@ -46,7 +46,7 @@ func declaredToken(d *objects.Document) (r *adminapi.CreateTokenRequest, hash []
 	spec := d.Value.(*adminapi.TokenDocument)
 	r = &adminapi.CreateTokenRequest{
 		Name: d.Name, User: spec.User, ClientID: spec.ClientID, Admin: spec.Admin, Scopes: spec.Scopes, Roles: spec.Roles, Sessions: spec.Sessions,
-		HandOver: spec.HandOver,
+		HandOver: spec.HandOver, Home: spec.Home,
 	}
 	if r.LiteralUser = r.User == nil || r.User.Issuer != ""; !r.LiteralUser { // a bare name
 		r.User = &adminapi.Principal{Issuer: record.TokenIssuer, Subject: r.User.Subject}
@@ -161,7 +161,7 @@ func (h *Handlers) declareToken(ctx context.Context, c *operation.Call, r *admin
 	if err != nil {
 		return err
 	}
-	if warning := cmp.Or(warning, caveat, aboutFiles); warning != "" {
+	if warning := joinWarnings(cmp.Or(warning, caveat), aboutFiles); warning != "" {
 		objects.PlanOf(c).Warn("token %s: %s", t.Name, warning)
 	}
 	_, _, err = c.Propose(ctx, r.WriteOptions, r, &fsm.PutToken{Token: t, IfRevision: r.IfMatch})

@@ -2,70 +2,25 @@ package roles
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/text/shell"
-	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // This file decides the holder of a token, and so which homes, processes and tasks the token reaches.
 
-// A holderIndex lists tokens and homes by user, so that a plan with many tokens reads them only once.
-type holderIndex struct {
-	tokens map[record.Principal][]string // names; a step of the plan may have changed or removed the token
-	homes  map[record.Principal][]record.Files
-}
-
-func holdersIn(c *operation.Call, view *fsm.View) (*holderIndex, error) {
-	return objects.Memo(c, func() (*holderIndex, error) {
-		index := &holderIndex{
-			tokens: make(map[record.Principal][]string),
-			homes:  make(map[record.Principal][]record.Files),
-		}
-		for t, err := range view.Tokens(0, "") {
-			if err != nil {
-				return nil, err
-			}
-			index.tokens[t.Principal] = append(index.tokens[t.Principal], t.Name)
-		}
-		for f, err := range view.AllFiles(0, "", "") {
-			if err != nil {
-				return nil, err
-			}
-			if f.Node != "" && !f.ID.Shared() {
-				index.homes[f.ID.User] = append(index.homes[f.ID.User], f)
-			}
-		}
-		return index, nil
-	})
-}
-
-// homesOf returns the homes of user that a holding reaches.
-func (x *holderIndex) homesOf(user record.Principal, held record.Holding) []record.Files {
-	var homes []record.Files
-	for _, home := range x.homes[user] {
-		if held.ReachesHome(&home) {
-			homes = append(homes, home)
-		}
-	}
-	return homes
-}
-
 // A holderChange is one write of a token.
 type holderChange struct {
-	call     *operation.Call
-	view     *fsm.View
-	index    *holderIndex
-	token    *record.Token
-	user     string // the token's user, for messages
-	handOver bool // the request lets the new secret reach existing homes
+	call  *operation.Call
+	view  *fsm.View
+	index *holderIndex
+	token *record.Token
+	user  string // the token's user, for messages
+	holderOptions
 }
 
 // retainHolder gives t, whose secret is unchanged, the holder of the stored token old.
@@ -95,12 +50,16 @@ func heldBy(view *fsm.View, t *record.Token) (record.Holding, error) {
 type holderOptions struct {
 	revision  uint64 // that the write requires of the stored token; 0 for a new token
 	newSecret bool
-	handOver  bool
+	handOver  bool   // the new secret is allowed to reach existing homes
+	home      string // the ID of those homes; "" selects the token's, or else the user's only ones
 }
 
 // assignHolder sets the holding of t, whose other fields are final. It returns an error if a new secret would reach
 // somebody else's homes without handOver. The first result is a warning, or "".
 func (h *Handlers) assignHolder(ctx context.Context, c *operation.Call, t *record.Token, o holderOptions) (string, error) {
+	if o.home != "" && !o.handOver {
+		return "", fault.InvalidField("home", "needs hand_over").WithHint("add --hand-over (hand_over: true)")
+	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {
 		return "", err
@@ -126,9 +85,9 @@ func (h *Handlers) assignHolder(ctx context.Context, c *operation.Call, t *recor
 	if err != nil {
 		return "", err
 	}
-	change := &holderChange{call: c, view: view, index: index, token: t, user: names.ShortID(t.Principal), handOver: o.handOver}
+	change := &holderChange{call: c, view: view, index: index, token: t, user: names.ShortID(t.Principal), holderOptions: o}
 	var held record.Holding
-	if sameUser {
+	if sameUser && o.home == "" {
 		held, err = change.rotated(&old)
 	} else {
 		held, err = change.created()
@@ -141,7 +100,7 @@ func (h *Handlers) assignHolder(ctx context.Context, c *operation.Call, t *recor
 	if sameUser {
 		return "", nil
 	}
-	return change.warning(), nil
+	return change.warning()
 }
 
 // now returns a time after everything that is stored, and not after the commit of the change.
@@ -166,8 +125,7 @@ func (h *holderChange) rotated(old *record.Token) (record.Holding, error) {
 	delegated := h.token.IsDelegated()
 	switch {
 	case handedOver && delegated && held.Holder.Delegate == 0:
-		// The user keeps the holder, and the token gets only the homes that exist.
-		return h.created()
+		return h.takeOver(held.Holder)
 	case handedOver:
 		return held, nil
 	case delegated != old.IsDelegated(), delegated && !slices.Equal(old.Creators, h.token.Creators):
@@ -180,6 +138,15 @@ func (h *holderChange) rotated(old *record.Token) (record.Holding, error) {
 
 // created returns the holding for a token that has none to retain.
 func (h *holderChange) created() (record.Holding, error) {
+	if h.handOver {
+		source, exists, err := h.handOverSource()
+		if err != nil {
+			return record.Holding{}, err
+		}
+		if exists {
+			return h.takeOver(source)
+		}
+	}
 	t := h.token
 	caller := &h.call.Caller
 	if caller.Principal == t.Principal && (!caller.Delegated || t.IsDelegated()) {
@@ -192,14 +159,13 @@ func (h *holderChange) created() (record.Holding, error) {
 	case t.IsDelegated():
 		return h.delegateOf(current.Holder)
 	case !exists:
-		return h.nextUser()
+		// The name can now be another person's.
+		return record.Holding{Holder: record.Holder{Term: h.now()}, Since: h.now()}, nil
 	case h.isCaller(current.Holder):
 		return current, nil
 	}
-	handedOver, err := h.checkHomes(h.index.homesOf(t.Principal, current))
-	if !handedOver {
-		current.Passed = h.view.Meta().LogTime
-	}
+	_, err = h.checkHomes(h.index.homesOf(t.Principal, current))
+	current.Passed = h.view.Meta().LogTime
 	return current, err
 }
 
@@ -235,103 +201,36 @@ func (h *holderChange) currentUser() (held record.Holding, exists bool, err erro
 	return held, false, nil
 }
 
-// delegateOf returns the holding of a token that the caller creates for another user.
+// delegateOf returns the holding of a token that the caller creates for another user. One creator's tokens share a
+// holder only until the user has a home or a process, because a later secret may be meant for somebody else.
 func (h *holderChange) delegateOf(user record.Holder) (record.Holding, error) {
 	caller := &h.call.Caller
 	held := record.Holding{Holder: user}
-	held.Holder.Delegate = record.DelegateOf(caller.Principal, caller.Holding.Holder)
-	if !h.handOver {
-		return held, nil
+	held.Holder.Delegate = record.DelegateOf(caller.Principal, caller.Holding.Holder, 0)
+	inUse, err := hasProcess(h.view, h.token.Principal)
+	if inUse || len(h.index.homes[h.token.Principal]) > 0 {
+		held.Holder = h.newDelegate(user)
 	}
-	handedOver, err := h.checkHomes(h.index.homesOf(h.token.Principal, record.Holding{Holder: user}))
-	if handedOver {
+	return held, err
+}
+
+// newDelegate returns a delegate of user that no other token has.
+func (h *holderChange) newDelegate(user record.Holder) record.Holder {
+	token := record.Principal{Issuer: record.TokenIssuer, Subject: h.token.Name}
+	user.Delegate = record.DelegateOf(token, user, h.now())
+	return user
+}
+
+// takeOver returns the holding with which the token reaches the homes of source.
+func (h *holderChange) takeOver(source record.Holder) (record.Holding, error) {
+	held := record.Holding{Holder: source, Since: source.Term}
+	if _, err := h.checkHomes(h.index.homesOf(h.token.Principal, held)); err != nil {
+		return held, err
+	}
+	if h.token.IsDelegated() && source.Delegate == 0 && !h.isCaller(source) {
+		// The user keeps the holder, and the token gets only the homes that exist.
+		held.Holder = h.newDelegate(source)
 		held.SharesUntil = h.now()
 	}
-	return held, err
-}
-
-// nextUser returns the holding for a name that no token has. The token can be for another person than the earlier
-// tokens with that name, unless the request hands their homes over.
-func (h *holderChange) nextUser() (record.Holding, error) {
-	earlier, exists := h.latestUserWithHomes()
-	if !h.handOver || !exists {
-		return record.Holding{Holder: record.Holder{Term: h.now()}, Since: h.now()}, nil
-	}
-	held := record.Holding{Holder: earlier, Since: earlier.Term}
-	_, err := h.checkHomes(h.index.homesOf(h.token.Principal, held))
-	return held, err
-}
-
-func (h *holderChange) latestUserWithHomes() (latest record.Holder, exists bool) {
-	for _, home := range h.index.homes[h.token.Principal] {
-		if home.ID.Holder.Delegate == 0 {
-			latest.Term = max(latest.Term, home.ID.Holder.Term)
-			exists = true
-		}
-	}
-	return latest, exists
-}
-
-// checkHomes returns an error unless the new secret is allowed to reach the given homes. It reports whether
-// any of them is somebody else's.
-func (h *holderChange) checkHomes(homes []record.Files) (handedOver bool, err error) {
-	homes = slices.DeleteFunc(homes, func(home record.Files) bool { return h.isCaller(home.ID.Holder) })
-	if len(homes) == 0 {
-		return false, nil
-	}
-	if !h.handOver {
-		return false, h.errHasHomes(homes)
-	}
-	for _, home := range homes {
-		if err := h.call.CheckAllowed(adminapi.OpMoveFiles.String(), operation.UpstreamNamed(home.ID.Alias)); err != nil {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-func (h *holderChange) errHasHomes(homes []record.Files) error {
-	alternative := "to delete them, first run: " + discardCommand(homes)
-	ofUser := homes[0].ID.Holder.Delegate == 0
-	if ofUser && h.token.IsDelegated() {
-		alternative = "to leave them with the user, revoke the token and create it again"
-	}
-	return fault.New(fault.Conflict, "cannot issue a secret for token %s: it would reach the private files of %s at %s", h.token.Name, h.user, h.serversOf(homes)).
-		WithDetail(adminapi.DetailHomes, strconv.Itoa(len(homes))).
-		WithHint("to pass them on, add --hand-over (hand_over: true); %s", alternative)
-}
-
-// warning explains why a new token starts with empty homes, although its user's ID has files. It returns "" otherwise.
-func (h *holderChange) warning() string {
-	t := h.token
-	user, exists := h.latestUserWithHomes()
-	if !exists || len(h.index.homesOf(t.Principal, *t.Holding)) > 0 {
-		return ""
-	}
-	homes := h.index.homesOf(t.Principal, record.Holding{Holder: user})
-	switch {
-	case t.IsDelegated() && user == t.Holding.Holder.OfUser():
-		return fmt.Sprintf("the token does not reach the files of %s at %s; to share them, have the user create the token, or revoke it and create it again with --hand-over", h.user, h.serversOf(homes))
-	case t.Principal.Issuer == record.TokenIssuer && t.Holding.Holder.Term == h.now():
-		return fmt.Sprintf("the token does not reach the files of an earlier holder of its name at %s; if it is for the same person, run: mcpraft token revoke %s, and create it again with --hand-over; to delete the files, run: %s",
-			h.serversOf(homes), shell.Quote(t.Name), discardCommand(homes))
-	}
-	return ""
-}
-
-// serversOf names the servers of homes, as far as the caller is allowed to see them.
-func (h *holderChange) serversOf(homes []record.Files) string {
-	var names []string
-	for _, home := range homes {
-		if !h.call.CanSeeServer(home.ID.Alias) {
-			return "one or more servers"
-		}
-		names = append(names, home.ID.Alias)
-	}
-	return operation.AbbreviateList(slices.Compact(names))
-}
-
-// discardCommand returns the command that deletes the homes of the first holder in homes.
-func discardCommand(homes []record.Files) string {
-	return "mcpraft upstreams files --id " + homes[0].ID.Owner() + " --discard"
+	return held, nil
 }

@@ -22,7 +22,7 @@ func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *admina
 		return adminapi.Token{}, adminapi.Info{}, err
 	}
 	revision := cmp.Or(r.IfMatch, token.Revision)
-	change := holderOptions{revision: revision, newSecret: !renewal, handOver: r.HandOver}
+	change := holderOptions{revision: revision, newSecret: !renewal, handOver: r.HandOver, home: r.Home}
 	if _, err := h.assignHolder(ctx, c, &token, change); err != nil {
 		return adminapi.Token{}, adminapi.Info{}, err
 	}

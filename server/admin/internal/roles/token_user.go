@@ -148,15 +148,5 @@ func hasHomeOrProcess(c *operation.Call, view *fsm.View, t *record.Token) (bool,
 	if len(index.homesOf(t.Principal, t.Held())) > 0 {
 		return true, nil
 	}
-	user := record.OwnerOf(t.Principal)
-	for claim, err := range view.Claims("") {
-		if err != nil {
-			return false, err
-		}
-		_, slot, isProcess := record.ParseChildClaim(claim.Name)
-		if isProcess && record.SlotOwner(slot) == user {
-			return true, nil
-		}
-	}
-	return false, nil
+	return hasProcess(view, t.Principal)
 }

@@ -17,9 +17,12 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
+const homeUsage = "`ID` of the homes that --hand-over passes on (see mcpraft upstreams files)"
+
 func newTokenRotateCommand(a *cli.App) *cobra.Command {
 	var expires time.Duration
 	var handOver bool
+	var home string
 	var prompt cli.Prompt
 	cmd := &cobra.Command{
 		Use:   "rotate NAME",
@@ -46,7 +49,7 @@ fails, the file remains and the error names it.`,
 				return err
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				r := &adminapi.RotateTokenRequest{Name: args[0], Secret: rand.Text(), TTL: adminapi.DurationOf(expires), HandOver: handOver}
+				r := &adminapi.RotateTokenRequest{Name: args[0], Secret: rand.Text(), TTL: adminapi.DurationOf(expires), HandOver: handOver, Home: home}
 				prompt.Name = r.Name
 				if err := a.ReviewChange(ctx, c, r, prompt); err != nil {
 					return err
@@ -57,6 +60,7 @@ fails, the file remains and the error names it.`,
 	}
 	cli.DurationVar(cmd.Flags(), &expires, "expires", 0, "new lifetime from now, 1s to 366d (default: retain the expiration time)")
 	cmd.Flags().BoolVar(&handOver, "hand-over", false, "let the new secret reach the token's files at stdio servers")
+	cmd.Flags().StringVar(&home, "home", "", homeUsage)
 	prompt.AddFlag(cmd)
 	return cmd
 }
