@@ -76,7 +76,7 @@ var fixtures = []fixture{
 	{match: `guardrails (?:show|rm) (\S+)`, script: `mcpraft guardrails put $1 --on '*' --detect secrets --action redact`},
 	{match: `listings (?:show|rm) (\S+)`, script: `mcpraft listings put $1 --server '*' --description Tools`},
 	{match: `tools unhide (.*)`, script: `eval "mcpraft tools hide $1"`},
-	{match: `tools (?:approve|reject) (\w+)`, script: `mcpraft upstreams rm $1; upstream $1 --pin everything`},
+	{match: `tools (?:approve|reject) (\w+)`, script: `mcpraft upstreams rm $1; mcpraft tools forget $1 --yes; upstream $1 --pin everything`},
 	{match: `upstreams cache (.*) --remove`, script: `eval "mcpraft upstreams cache $1 --ttl 1m"`},
 	{match: `cache status.*uses`, script: `upstream crm; mcpraft upstreams cache crm --tool search --ttl 1m; mcpraft tools call crm__search`},
 	{match: `registry (?:whereis|unregister) (\S+) (\S+)`, script: `mcpraft registry register $1 $2 --location http://$SAMPLE/mcp`},
