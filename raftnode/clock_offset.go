@@ -11,6 +11,10 @@ import (
 const (
 	maxLeapSearch = 16 << 10       // log entries in which the leader looks for a leap
 	reportStepFor = 24 * time.Hour // after the clocks were set back
+
+	// maxSoleStep is the largest step back that a sole voter takes for a correction. A clock that is further behind
+	// has probably lost its battery, and no other clock can confirm it.
+	maxSoleStep = 5 * 365 * 24 * time.Hour
 )
 
 // ClockOffsets returns the offsets in the local state of r, or none if the node has stopped.
@@ -32,7 +36,8 @@ func (n *Node) recordClockOffset(ctx context.Context, e *epoch) {
 	now := e.stamp()
 	date := record.LogTimeAt(n.Now())
 	step := meta.ClockOffsets.Step(now, date)
-	if step == 0 {
+	implausible := step > maxSoleStep && n.otherVoters() == 0
+	if step == 0 || implausible {
 		return
 	}
 	var leap record.LogTime

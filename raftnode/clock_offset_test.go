@@ -54,6 +54,19 @@ func TestAnIdlePeriodIsNotTakenForALeapWithoutEntries(t *testing.T) {
 	})
 }
 
+func TestASoleVoterWhoseClockIsYearsBehindRetainsItsDates(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster(t, nil)
+		defer c.closeAll()
+		h := startSoleVoter(c)
+		h.setAhead(-maxSoleStep - time.Hour)
+		time.Sleep(5 * clockInterval)
+		if offsets, alarms := h.node.Meta().ClockOffsets, h.node.Status().Alarms; len(offsets) > 0 || len(alarms) == 0 {
+			t.Errorf("the node has the offsets %v and the alarms %v", offsets, alarms)
+		}
+	})
+}
+
 func TestAClockThatWasBehindLeavesNoOffset(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, nil)
