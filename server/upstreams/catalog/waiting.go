@@ -69,7 +69,7 @@ func (h *history) compare(view *fsm.View, former, listed []record.ListItem) (com
 	for _, i := range toolsIn(listed) {
 		before, isKnown := known[i.Name]
 		// A name that returns with another definition can stand for another tool.
-		returnsChanged := len(former) > 0 && !wasListed[i.Name] && HashOf(Tool, i.Raw) != HashOf(Tool, before)
+		returnsChanged := !wasListed[i.Name] && HashOf(Tool, i.Raw) != HashOf(Tool, before)
 		isNew := !isKnown || returnsChanged
 		if waits[waitingID(i.Name)] || isNew && newNamesWait || losesArgument(guard, i.Name, before, i.Raw) {
 			c.waiting = append(c.waiting, waitingID(i.Name))
