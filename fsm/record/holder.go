@@ -14,7 +14,7 @@ import (
 // somebody else since cluster version 9.
 type Holder struct {
 	Term     LogTime `cbor:"1,keyasint,omitempty" json:"term,omitempty" merge:"rewound"`     // when the ID passed to its user
-	Delegate uint64  `cbor:"2,keyasint,omitempty" json:"delegate,omitempty" merge:"rewound"` // a hash of whoever else created a token for that user
+	Delegate uint64  `cbor:"2,keyasint,omitempty" json:"delegate,omitempty" merge:"rewound"` // identifies a token that somebody else created for that user
 }
 
 // IsZero reports whether h is the zero value.
@@ -31,10 +31,10 @@ func (h Holder) Suffix() string {
 	return fmt.Sprintf("\x00holder %d %d", h.Term, h.Delegate)
 }
 
-// DelegateOf returns the Holder.Delegate of the tokens that a creator makes for other users. A time other than 0
-// makes the result unique.
-func DelegateOf(creator Principal, holder Holder, at LogTime) uint64 {
-	return hashOfDelegate("creator", creator, holder.Suffix(), strconv.FormatUint(uint64(at), 10))
+// NewDelegate returns a delegate of the user of h, for the token that gets its secret at the given time.
+func (h Holder) NewDelegate(token string, at LogTime) Holder {
+	h.Delegate = hashOfDelegate("token", token, strconv.FormatUint(uint64(at), 10))
+	return h
 }
 
 // ImpliedDelegate returns the holder of a delegated token that has no Holding.

@@ -161,7 +161,7 @@ func (w *holderWorld) create(name, user, creator string, handOver bool) {
 	w.tokens[name] = &heldToken{strings.TrimSpace(w.admins[creator].Must(args...)), holder, creator, user}
 }
 
-// delegateOf returns a holder for a new secret. The user has a home, so it is never an existing holder.
+// delegateOf returns the holder of a new token for a user.
 func (w *holderWorld) delegateOf(user, creator string) string {
 	w.terms++
 	return fmt.Sprint(user, " by ", creator, " ", w.terms)
@@ -348,6 +348,11 @@ func TestResultsStayWithTheirHolder(t *testing.T) {
 					t.Errorf("the next holder of a name received the earlier holder's result of %s", tool)
 				}
 			}
+			w.create("helpdesk", "ann", "ops", false)
+			if numberOf("helpdesk") == first["helpdesk"] {
+				t.Errorf("the creator's next token received the earlier token's result of %s", tool)
+			}
+			w.revoke("helpdesk")
 			w.revoke("sam")
 		}
 	})

@@ -157,7 +157,7 @@ func (h *holderChange) created() (record.Holding, error) {
 	case err != nil:
 		return current, err
 	case t.IsDelegated():
-		return h.delegateOf(current.Holder)
+		return record.Holding{Holder: current.Holder.NewDelegate(t.Name, h.now())}, nil
 	case !exists:
 		// The name can now be another person's.
 		return record.Holding{Holder: record.Holder{Term: h.now()}, Since: h.now()}, nil
@@ -201,26 +201,6 @@ func (h *holderChange) currentUser() (held record.Holding, exists bool, err erro
 	return held, false, nil
 }
 
-// delegateOf returns the holding of a token that the caller creates for another user. One creator's tokens share a
-// holder only until the user has a home or a process, because a later secret may be meant for somebody else.
-func (h *holderChange) delegateOf(user record.Holder) (record.Holding, error) {
-	caller := &h.call.Caller
-	held := record.Holding{Holder: user}
-	held.Holder.Delegate = record.DelegateOf(caller.Principal, caller.Holding.Holder, 0)
-	inUse, err := hasProcess(h.view, h.token.Principal)
-	if inUse || len(h.index.homes[h.token.Principal]) > 0 {
-		held.Holder = h.newDelegate(user)
-	}
-	return held, err
-}
-
-// newDelegate returns a delegate of user that no other token has.
-func (h *holderChange) newDelegate(user record.Holder) record.Holder {
-	token := record.Principal{Issuer: record.TokenIssuer, Subject: h.token.Name}
-	user.Delegate = record.DelegateOf(token, user, h.now())
-	return user
-}
-
 // takeOver returns the holding with which the token reaches the homes of source.
 func (h *holderChange) takeOver(source record.Holder) (record.Holding, error) {
 	held := record.Holding{Holder: source, Since: source.Term}
@@ -229,7 +209,7 @@ func (h *holderChange) takeOver(source record.Holder) (record.Holding, error) {
 	}
 	if h.token.IsDelegated() && source.Delegate == 0 && !h.isCaller(source) {
 		// The user keeps the holder, and the token gets only the homes that exist.
-		held.Holder = h.newDelegate(source)
+		held.Holder = source.NewDelegate(h.token.Name, h.now())
 		held.SharesUntil = h.now()
 	}
 	return held, nil
