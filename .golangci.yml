@@ -15,7 +15,7 @@ linters:
     - modernize     # the suggestions of go fix
   settings:
     misspell:
-      ignore-rules: [nmae] # tests of hints for misspelt names
+      ignore-rules: [nmae, signins] # a test of hints for misspelt names, and the prefix of operations
     errorlint:
       comparison: false # io.EOF is the end only when it is not wrapped: a wrapped one is damage
     sloglint:

@@ -425,7 +425,10 @@ func TestReviewsThatRestrictNothingAreDeletedFirst(t *testing.T) {
 		view := m.view()
 		defer view.Close()
 		var aliases []string
-		for r := range view.Reviews(0) {
+		for r, err := range view.Reviews(0) {
+			if err != nil {
+				m.t.Fatal(err)
+			}
 			aliases = append(aliases, r.Alias)
 		}
 		if !slices.Equal(aliases, []string{"newer", shop}) {
