@@ -19,7 +19,6 @@ type Caller struct {
 	Scopes    []string         // the token's scopes
 	Groups    []string         // the effective groups, sorted; auth.BindUser computes them; see MaxGroups
 	Remarks   []string         // reasons why Groups may be unexpected, each with a remedy
-	Admin     bool             // an API token without Roles has the admin role instead of user
 
 	// ScopeResources holds the names of the resource that a JWT was issued for, if its issuer omits
 	// the resource from scopes. See HasScope.
@@ -29,20 +28,24 @@ type Caller struct {
 	// gets roles through grants.
 	Roles []record.HeldRole
 
-	Sessions record.Backend // an API token's session backend; zero means the cluster default
-
 	Token string `json:"-" cbor:"-"` // the name of a stored API token, or ""
 
 	Creators []record.Principal // an API token's creators; blocking any of them blocks the caller
+
+	// Holding determines which of the things that are stored for Principal belong to the caller. Authentication
+	// computes it. See Holds.
+	Holding record.Holding `json:"-" cbor:"-"`
+
+	// The small fields are adjacent, because each request has a copy of its caller.
+
+	Admin bool // an API token without Roles has the admin role instead of user
+
+	Sessions record.Backend // an API token's session backend; zero means the cluster default
 
 	// Delegated is set for an API token that someone else created for Principal. Such a token never
 	// reaches the user's own accounts at upstreams. It is also set for the earlier JWTs of a user whom the
 	// identity provider has rejected.
 	Delegated bool
-
-	// Holding determines which of the things that are stored for Principal belong to the caller. Authentication
-	// computes it. See Holds.
-	Holding record.Holding `json:"-" cbor:"-"`
 
 	ReceivesGrants bool `json:"-" cbor:"-"` // the grants to a named user add to the roles of this API token
 
@@ -52,6 +55,10 @@ type Caller struct {
 
 	SelfReported bool // ClientID comes from the client, not from its token
 
+	GroupsUnknown bool // the user can have more groups than Groups
+
+	OpenIssuer bool // everyone in the world can get such credentials
+
 	Identity  *record.Identity // the names in the credentials; nil for an API token
 	Email     string           // the verified address that the user currently has and owns; grants match it
 	Addresses []record.Hash    // every address that the user owns or presents; restrictions match them
@@ -59,22 +66,17 @@ type Caller struct {
 	// ClaimedGroups holds the groups in the credentials, possibly with record.UnknownGroups. Only these
 	// are stored or sealed; see Claims.
 	ClaimedGroups []string
-	GroupsUnknown bool // the user can have more groups than Groups
 
 	Unverified []record.Hash // addresses that the user presents without a verification
 	FormerIDs  []string      // the user's subjects under earlier values of claims.subject; only blocks match them
-	OpenIssuer bool          // everyone in the world can get such credentials
 
 	// These fields come from the SCIM directory, except for the standings Unconfirmed and Rejected.
 	Standing        Standing       `json:"-" cbor:"-"`
+	DirectoryGroups bool           `json:"-" cbor:"-"` // the directory has replaced the groups claim
 	Provisioned     record.LogTime `json:"-" cbor:"-"` // the last change to the user's record; 0 if there is none
 	Deactivated     record.LogTime `json:"-" cbor:"-"` // the last deactivation
-	DirectoryGroups bool           `json:"-" cbor:"-"` // the directory has replaced the groups claim
 
-	// These fields describe the user of an API token, and any other user whose credentials are not at hand.
-	Confirmed         time.Time `json:"-" cbor:"-"` // when the identity provider last confirmed the user; zero if it never has
-	ConfirmedUntil    time.Time `json:"-" cbor:"-"` // when access that needs a confirmation ends; zero if there is no such access
-	UnconfirmedGroups []string  `json:"-" cbor:"-"` // the stored groups that have stopped granting at that time
+	confirmation *Confirmation // nil for most callers
 
 	// Inherited holds callers whose restrictions also apply, and who grant nothing: the Creators and then the user
 	// of an API token, as they were last seen. A person has a further entry if more groups restrict the person

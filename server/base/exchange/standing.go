@@ -66,7 +66,7 @@ func (l Lockout) Denies() bool { return l.Standing != InGoodStanding }
 
 const confirmationStep = "the user signs in (in the portal, or with mcpraft login), or presents a new token from the identity provider"
 
-// UnconfirmedGroupsDoubt explains Caller.UnconfirmedGroups in denials.
+// UnconfirmedGroupsDoubt explains Confirmation.ExpiredGroups in denials.
 const UnconfirmedGroupsDoubt = "the identity provider has not confirmed the user's groups for seven days, so they grant nothing until " + confirmationStep
 
 // Explain returns the reason and the next step of a denial. who is the name of l.User.

@@ -28,15 +28,18 @@ func (b Binder) ExpireGroups(view *fsm.View, user *exchange.Caller, seen *record
 	if since == 0 { // the period starts after the upgrade; see Auth.Confirm
 		return
 	}
+	var confirmation exchange.Confirmation
 	if seen.Confirmed != 0 {
-		user.Confirmed = since.Time()
+		confirmation.At = since.Time()
 	}
+	user.SetConfirmation(confirmation)
 	claimed := b.groupsFromClaims(user)
 	if len(claimed) == 0 && !b.needsConfirmation(user) {
 		return
 	}
-	user.ConfirmedUntil = since.Time().Add(confirmationLifetime)
-	if len(claimed) == 0 || time.Now().Before(user.ConfirmedUntil) {
+	confirmation.Until = since.Time().Add(confirmationLifetime)
+	user.SetConfirmation(confirmation)
+	if len(claimed) == 0 || time.Now().Before(confirmation.Until) {
 		return
 	}
 	restricting := slices.Clone(user.Groups)
@@ -47,7 +50,8 @@ func (b Binder) ExpireGroups(view *fsm.View, user *exchange.Caller, seen *record
 		_, found := slices.BinarySearch(claimed, group)
 		return found
 	})
-	user.UnconfirmedGroups = claimed
+	confirmation.ExpiredGroups = claimed
+	user.SetConfirmation(confirmation)
 	user.Inherited = WithGroups(*user, restricting)
 	*user = user.Identified()
 }
@@ -74,23 +78,19 @@ func (b Binder) needsConfirmation(user *exchange.Caller) bool {
 
 // bindConfirmation applies the confirmation of its user to the API token of c, after bindInherited.
 func (b Binder) bindConfirmation(c *exchange.Caller) {
-	c.Confirmed = time.Time{}
-	c.ConfirmedUntil = time.Time{}
-	c.UnconfirmedGroups = nil
+	c.ClearConfirmation()
 	c.Remarks = nil
 	if Reserved(c.Principal.Issuer) {
 		return
 	}
 	user := c.TokenUser()
 	stops := b.needsConfirmation(user)
-	if user.ConfirmedUntil.IsZero() || !stops && !c.Limited {
+	if user.Confirmation().Until.IsZero() || !stops && !c.Limited {
 		return
 	}
-	c.Confirmed = user.Confirmed
-	c.ConfirmedUntil = user.ConfirmedUntil
-	c.UnconfirmedGroups = user.UnconfirmedGroups
+	c.SetConfirmation(user.Confirmation())
 	switch {
-	case time.Now().Before(c.ConfirmedUntil):
+	case time.Now().Before(c.Confirmation().Until):
 	case stops:
 		c.Standing = max(c.Standing, exchange.Unconfirmed)
 	default:
@@ -110,15 +110,15 @@ func (b Binder) lastCheck(view *fsm.View, user record.Principal) (at time.Time, 
 	return view.Date(c.Checked).Time(), c.Tokens.Refreshable || c.Tokens.Expires == 0
 }
 
-// mustSignIn reports whether the user of a bound API token is to be warned that Caller.ConfirmedUntil is near or
+// mustSignIn reports whether the user of a bound API token is to be warned that Confirmation.Until is near or
 // has passed. A user who was never confirmed gets the whole period as notice, unless the gateway can ask.
 func (a *Auth) mustSignIn(view *fsm.View, c *exchange.Caller) bool {
 	switch {
-	case c.ConfirmedUntil.IsZero():
+	case c.Confirmation().Until.IsZero():
 		return false
-	case time.Until(c.ConfirmedUntil) < confirmationNotice:
+	case time.Until(c.Confirmation().Until) < confirmationNotice:
 		return true
-	case !c.Confirmed.IsZero():
+	case !c.Confirmation().At.IsZero():
 		return false
 	}
 	_, canAsk := a.binder.lastCheck(view, c.Principal)
@@ -130,7 +130,7 @@ func (a *Auth) mustSignIn(view *fsm.View, c *exchange.Caller) bool {
 func (a *Auth) SignInDeadline(view *fsm.View, c *exchange.Caller) (time.Time, error) {
 	if c.IsToken() {
 		if a.mustSignIn(view, c) {
-			return c.ConfirmedUntil, nil
+			return c.Confirmation().Until, nil
 		}
 		return time.Time{}, nil
 	}
@@ -148,13 +148,13 @@ func (a *Auth) SignInDeadline(view *fsm.View, c *exchange.Caller) (time.Time, er
 		if err := a.binder.BindStored(view, &holder); err != nil {
 			return time.Time{}, err
 		}
-		if holder.ConfirmedUntil.IsZero() {
+		if holder.Confirmation().Until.IsZero() {
 			continue
 		}
-		if time.Since(holder.Confirmed) > fsm.PresenceInterval { // the confirmation by c has not committed yet
+		if time.Since(holder.Confirmation().At) > fsm.PresenceInterval { // the confirmation by c has not committed yet
 			return time.Now().Add(confirmationLifetime), nil
 		}
-		return holder.ConfirmedUntil, nil
+		return holder.Confirmation().Until, nil
 	}
 	return time.Time{}, nil
 }

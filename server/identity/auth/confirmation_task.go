@@ -126,9 +126,9 @@ func (a *Auth) reviewToken(view *fsm.View, t *record.Token, r *tokenReview) erro
 	if r.checks < maxReviewChecks {
 		r.checks += a.startChecks(view, &c, idleCheckAge)
 	}
-	expiresFirst := t.Expires != 0 && t.Expires.Time().Before(c.ConfirmedUntil)
+	expiresFirst := t.Expires != 0 && t.Expires.Time().Before(c.Confirmation().Until)
 	if a.mustSignIn(view, &c) && !expiresFirst {
-		r.add(t.Name, c.ConfirmedUntil)
+		r.add(t.Name, c.Confirmation().Until)
 	}
 	if a.binder.Issuer(t.Principal.Issuer).hasLogin() || u.Known() {
 		return r.await(view, t.Principal)

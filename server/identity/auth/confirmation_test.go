@@ -65,8 +65,8 @@ func (c *confirmationTest) wantAfter(d time.Duration, grants bool) {
 	if got := caller.TokenUser().Match(hr) == exchange.Yes; got != grants || caller.Restricted(hr) == nil {
 		c.t.Errorf("the group grants: %t, want %t; it restricts: %t", got, grants, caller.Restricted(hr) != nil)
 	}
-	if slices.Contains(caller.UnconfirmedGroups, "hr") == grants {
-		c.t.Errorf("the unconfirmed groups are %q", caller.UnconfirmedGroups)
+	if slices.Contains(caller.Confirmation().ExpiredGroups, "hr") == grants {
+		c.t.Errorf("the unconfirmed groups are %q", caller.Confirmation().ExpiredGroups)
 	}
 }
 

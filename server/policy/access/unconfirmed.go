@@ -9,11 +9,11 @@ import (
 // NeedsConfirmation reports whether a confirmation of its user's groups would give the API token of c access to
 // act, which is denied now.
 func (p *Policy) NeedsConfirmation(c *exchange.Caller, act *Act) bool {
-	if !c.Limited || len(c.UnconfirmedGroups) == 0 {
+	if !c.Limited || len(c.Confirmation().ExpiredGroups) == 0 {
 		return false
 	}
 	user := *c.TokenUser()
-	user.Groups = slices.Concat(user.Groups, c.UnconfirmedGroups)
+	user.Groups = slices.Concat(user.Groups, c.Confirmation().ExpiredGroups)
 	confirmed := *c
 	confirmed.Inherited = []exchange.Caller{user.Identified()}
 	confirmed = confirmed.Identified()

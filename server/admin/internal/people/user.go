@@ -96,7 +96,7 @@ func (h *Handlers) user(ctx context.Context, c *operation.Call, r *adminapi.User
 	if err != nil {
 		return shown, info, err
 	}
-	if len(u.Caller.UnconfirmedGroups) > 0 {
+	if len(u.Caller.Confirmation().ExpiredGroups) > 0 {
 		shown.Remarks = append(shown.Remarks, exchange.UnconfirmedGroupsDoubt)
 	}
 	if len(u.Caller.Inherited) > 0 {
