@@ -204,8 +204,21 @@ func (n *guardedNode) guardrail(name, spec string) {
 func (n *guardedNode) token(user string, roles ...adminapi.HeldRole) string {
 	n.tokens++
 	spec := adminapi.TokenSpec{Name: fmt.Sprint("t", n.tokens), User: &adminapi.Principal{Issuer: "https://corp.example", Subject: user}, Roles: roles}
+	return n.tokenOfOneDelegate(spec)
+}
+
+// tokenOfOneDelegate creates a token that has the same holder as the user's other tokens from this method, as if
+// one of them had created it.
+func (n *guardedNode) tokenOfOneDelegate(spec adminapi.TokenSpec) string {
 	created, info, err := n.admin.CreateToken(n.t.Context(), &adminapi.CreateTokenRequest{TokenSpec: spec})
 	n.must(nil, info, err)
+	view, _, err := n.server.node.Read(n.t.Context(), raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	n.must(nil, info, err)
+	defer view.Close()
+	stored, err := view.Token(0, spec.Name)
+	n.must(nil, info, err)
+	stored.Holding = &record.Holding{Holder: record.Holder{Delegate: 1}}
+	n.propose(&fsm.PutToken{Token: stored, IfRevision: stored.Revision})
 	return created.Token
 }
 

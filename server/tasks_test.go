@@ -256,10 +256,9 @@ func TestStatusMessagePassesTheGuardrailsOfItsReader(t *testing.T) {
 	n := startGuardedNode(t, true, 0)
 	n.guardrail("guests", `{"on":["crm__send"],"when":"'guest' in caller.scopes","detect":["secrets"],"in":"results","action":"redact"}`)
 	spec := adminapi.TokenSpec{Name: "guest", User: &adminapi.Principal{Issuer: "https://corp.example", Subject: "ann"}, Scopes: []string{"guest"}}
-	guest, info, err := n.admin.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: spec})
-	n.must(nil, info, err)
+	guest := n.tokenOfOneDelegate(spec)
 	c := n.openWithTasks(modernOverHTTP, n.token("ann"))
 	task := c.startTask("send", `{"do":"task"}`)
 	n.eventually("the status is stored", func() bool { return strings.Contains(c.request(mcp.TasksGet, task), `"statusMessage":"`+plantedToken) })
-	expectText(t, n.openWithTasks(modernOverHTTP, guest.Token).request(mcp.TasksGet, task), `"statusMessage":"[redacted:github-pat]"`)
+	expectText(t, n.openWithTasks(modernOverHTTP, guest).request(mcp.TasksGet, task), `"statusMessage":"[redacted:github-pat]"`)
 }
