@@ -71,7 +71,7 @@ await choose(page, 'bob', 'Rotate');
 await says('The user of token bob loses 1 connected account, which only a new sign-in restores: desk.');
 await inspect(page, 'consequences-rotate');
 assert.equal(await accounts(), 1);
-await says('whoever gets the new secret can read them');
+await dialog.getByText('whoever gets the new secret can read them').waitFor();
 await dialog.getByLabel('to confirm').fill('bob');
 await click(dialog, 'Rotate and hand over');
 await click(dialog, 'Done');
