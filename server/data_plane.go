@@ -175,7 +175,8 @@ func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	s.proxied.Store(len(c.Gateway.Proxies) > 0)
 	s.processes = process.NewRunner(process.Config{
 		Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, Env: s.processEnv,
-		Memory: process.Memory{Total: machine.Memory(), Budget: c.Gateway.ProcessMemory, OnUse: c.onProcessMemory}, Logger: s.log,
+		Memory: process.Memory{Total: machine.Memory(), Budget: c.Gateway.ProcessMemory, OnUse: c.onProcessMemory},
+		Disk:   process.Disk{Levels: c.Node.DiskLevels}, GroupTasks: machine.Tasks, Logger: s.log,
 	})
 	s.commands = commands.New(c.Gateway.Commands, s.processes, s.log)
 	s.installer = packages.NewInstaller(c.Gateway.SandboxDir, s.processes, s.commands, s.log)

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
 	"github.com/mcpraft/mcpraft/server/operations/membership"
 )
 
@@ -39,6 +40,7 @@ func (s *Server) Status() adminapi.Status {
 		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),
 	}
+	status.Attention = append(status.Attention, problems.OfEvictions(node.Node, s.processes.Evictions(), s.describeUser)...)
 	if !strings.EqualFold(s.c.Auth.PublicURL, s.listenerURL()) { // the default leads only to this node
 		status.PublicURL = s.c.Auth.PublicURL
 	}

@@ -8,7 +8,7 @@ type Problem struct {
 	Level string `cbor:"1,keyasint" json:"level" enum:"fail,unknown,warn,notice"`
 
 	// `cluster`, `disk_space`, `upstream_down`, `upstream_errors`, `upstream_degraded`, `upstream_login`,
-	// `upstream_review`, `upstream_override`, `upstream_files`, `rule_unmatched`, `scim`, `sign_in`, `denials`,
+	// `upstream_review`, `upstream_override`, `upstream_files`, `upstream_resources`, `rule_unmatched`, `scim`, `sign_in`, `denials`,
 	// `group_empty`, `claim_absent`, `shared_key` or `token`. Later releases can add kinds.
 	Kind string `cbor:"2,keyasint" json:"kind"`
 
@@ -58,6 +58,9 @@ const (
 	ProblemClaimAbsent      = "claim_absent"   // an identity provider sends a configured claim for no user
 	ProblemToken            = "token"          // an API token in use is about to expire, has expired or has stopped
 )
+
+// ProblemUpstreamResources is the Problem.Kind for a process that a node has stopped for its use of memory, tasks or disk space.
+const ProblemUpstreamResources = "upstream_resources"
 
 // UpstreamProblem returns a problem whose text is "upstream ALIAS STATE: DETAIL".
 func UpstreamProblem(alias, state, detail string) Problem {

@@ -67,7 +67,7 @@ func (i *Installer) reconcile(ctx context.Context, replica raftnode.Replica, ins
 		if e := i.claim(&u); e != nil {
 			lock, err := view.LockFile(0, u.Alias, u.Lock())
 			installs.Go(func() {
-				p := new(progress)
+				p := &progress{upstream: u.Alias}
 				if err == nil {
 					err = i.installStored(ctx, &u, lock, p)
 				}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -133,6 +134,7 @@ func (t *Trials) serve(ctx context.Context, q trialRequest) (trialResponse, erro
 		return response, nil
 	}
 	run := &trial{trialRequest: q, asked: make(chan struct{}, 1)}
+	run.progress.upstream = q.Upstream.Alias
 	if u := &q.Upstream; u.Package != nil {
 		var err error
 		if run.runner, err = t.installer.runnerOf(u); err != nil {
@@ -246,6 +248,12 @@ func (t *Trials) install(ctx context.Context, run *trial) (in *installation, loc
 	if err == nil {
 		hint = "see the output; if a script needs a host, add it to the sandbox.network of upstreams.commands." + u.Command
 		in, err = t.installer.install(ctx, record.InstallationID(u.Command, record.OperationSetOf(lock).Digest), &run.runner, run.runtime, lock, &run.progress)
+	}
+	if e, ok := errors.AsType[*process.Eviction](err); ok {
+		hint = "give the node more memory, or a higher limit on processes and threads"
+		if e.Trouble == process.OverDisk {
+			hint = "the package does not fit; free up space on the node's disk, or enlarge it"
+		}
 	}
 	if err != nil {
 		return nil, nil, fault.New(fault.Invalid, "%v", err).WithStep(fault.StepConfigure).WithHint("%s", hint)

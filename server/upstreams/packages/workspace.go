@@ -49,6 +49,8 @@ func withoutDownloadSettings(runner *process.Command) process.Command {
 
 // A progress holds the current step of an installation or a trial, and its output.
 type progress struct {
+	upstream string // alias
+
 	step atomic.Pointer[string]
 	log  atomic.Pointer[process.Log]
 }
@@ -128,12 +130,18 @@ func (w *workspace) hasSecrets() bool {
 // run runs the package manager as c, in a temporary home and with write access to nothing but the workspace.
 func (w *workspace) run(ctx context.Context, c process.Command, step string, args []string) error {
 	isHome := func(variable string) bool { return variable == "HOME" || strings.HasPrefix(variable, "HOME=") }
-	c.Path, c.Args, c.Dir, c.MemoryLimit = w.runtime.manager, args, w.Name(), 0
-	c.Env, c.Pass = slices.DeleteFunc(slices.Clone(c.Env), isHome), slices.DeleteFunc(slices.Clone(c.Pass), isHome)
-	c.Sandbox.Home, c.Sandbox.Write, c.Sandbox.Ports = "", nil, nil
+	c.Path = w.runtime.manager
+	c.Args = args
+	c.Dir = w.Name()
+	c.MemoryLimit = 0
+	c.Env = slices.DeleteFunc(slices.Clone(c.Env), isHome)
+	c.Pass = slices.DeleteFunc(slices.Clone(c.Pass), isHome)
+	c.Sandbox.Home = ""
+	c.Sandbox.Write = nil
+	c.Sandbox.Ports = nil
 	c.Sandbox.Installation = confine.Installation{Dir: w.Name(), Writable: true, Runtimes: []string{w.runtime.manager, w.runtime.Path}}
 	log := w.progress.begin("%s", step)
-	p, err := w.starter.Start(c, log, nil)
+	p, err := w.start(c, log)
 	if err != nil {
 		return fmt.Errorf("%s failed: %w", step, err)
 	}
@@ -143,10 +151,29 @@ func (w *workspace) run(ctx context.Context, c process.Command, step string, arg
 	defer context.AfterFunc(ctx, func() { p.Kill(context.Cause(ctx).Error()) })()
 	p.CloseInput() // a script that prompts must not wait
 	_, _ = io.Copy(log, p)
-	if <-p.Done(); !p.Succeeded() {
-		return fmt.Errorf("%s failed: %s", step, p.How())
+	<-p.Done()
+	if p.Succeeded() {
+		return nil
 	}
-	return nil
+	if e := p.Eviction(); e != nil {
+		return fmt.Errorf("%s failed: %w", step, e)
+	}
+	return fmt.Errorf("%s failed: %s", step, p.How())
+}
+
+// start starts c as a tenant of the node.
+func (w *workspace) start(c process.Command, log *process.Log) (*process.Process, error) {
+	reservation, err := w.starter.Reserve(process.Tenant{Upstream: w.progress.upstream, Installation: true})
+	if err != nil {
+		return nil, err
+	}
+	defer reservation.End()
+	p, err := w.starter.Start(c, log, nil)
+	if err != nil {
+		return nil, err
+	}
+	reservation.Attach(p)
+	return p, nil
 }
 
 // read returns up to limit bytes of a regular file.

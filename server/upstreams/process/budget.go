@@ -3,166 +3,210 @@ package process
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"maps"
-	"os"
 	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// The memory of a child is the anonymous memory of its processes. Mapped files do not count, because children
-// share them and the kernel can reclaim them.
-const (
-	minMemory     = 8 << 20  // the least that a child counts for; it also costs this process a thread and a log
-	assumedMemory = 64 << 20 // for a server that has not been measured
-	assumedTotal  = 8 << 30  // for a machine that reports no memory
-	maxEstimates  = 4096     // servers whose size is remembered
-)
+const maxEstimates = 4096 // upstreams whose size is remembered
 
-// Errors of [Runner.Reserve].
+// Errors of [Runner.Reserve]. It returns an [*Eviction] for a tenant that is held.
 var (
 	ErrNoMemory   = errors.New("the memory for processes is in use")
 	ErrUserMemory = errors.New("the user has half of the memory for processes")
+	ErrNoTasks    = errors.New("the node is near its limit on processes and threads")
+	ErrUserTasks  = errors.New("the user has half of the processes and threads for servers")
 )
 
-// Memory limits the memory of all children of a Runner.
-type Memory struct {
-	Total  int64 // of the container or machine, in bytes; 0 if unknown
-	Budget int64 // for the children, in bytes; 0 means half of Total
-
-	// OnUse, if not nil, receives the memory of all children after each measurement. It must not block.
-	OnUse func(bytes int64)
+// An amount is a quantity of the resources that a child returns when it exits.
+type amount struct {
+	memory int64 // in bytes
+	tasks  int64
 }
 
-// Budget returns the memory that the children can use together, in bytes.
-func (r *Runner) Budget() int64 {
-	return cmp.Or(r.c.Memory.Budget, cmp.Or(r.c.Memory.Total, assumedTotal)/2)
+func (a amount) plus(b amount) amount {
+	return amount{memory: a.memory + b.memory, tasks: a.tasks + b.tasks}
 }
 
-// A Reservation holds memory for a child until it has reached its working size, so that concurrent starts cannot
-// exceed the budget between two measurements.
+func (a amount) minus(b amount) amount {
+	return amount{memory: a.memory - b.memory, tasks: a.tasks - b.tasks}
+}
+
+func (a amount) atLeast(b amount) amount {
+	return amount{memory: max(a.memory, b.memory), tasks: max(a.tasks, b.tasks)}
+}
+
+// A charge is what one child, or one reservation without a child, counts for. Runner.mu guards it.
+type charge struct {
+	tenant   Tenant
+	measured amount
+	least    amount // counts while less was measured
+}
+
+// A budget sums the charges of a node, so that a start does not have to. Runner.mu guards it.
+type budget struct {
+	all    amount
+	byUser map[record.Principal]amount
+}
+
+// replace sets *c to next, and updates the sums.
+func (b *budget) replace(c *charge, next charge) {
+	b.add(c.tenant.User, amount{}.minus(c.measured.atLeast(c.least)))
+	b.add(next.tenant.User, next.measured.atLeast(next.least))
+	*c = next
+}
+
+func (b *budget) add(user record.Principal, change amount) {
+	b.all = b.all.plus(change)
+	own := b.byUser[user].plus(change)
+	if own == (amount{}) {
+		delete(b.byUser, user)
+		return
+	}
+	b.byUser[user] = own
+}
+
+// A Reservation holds resources for a child until it has reached its working size, so that concurrent starts cannot
+// exceed a budget between two measurements.
 type Reservation struct {
-	runner       *Runner
-	server, user string
-	bytes        int64
-	process      *Process // nil until Attach; guarded by runner.mu
+	runner  *Runner
+	tenant  Tenant
+	charge  charge   // until Attach
+	process *Process // nil until Attach
 }
 
-// Reserve reserves as much memory as the last child of server needed. The caller must call [Reservation.End].
+// Reserve reserves as much memory and as many tasks as the last child of the tenant's upstream needed. The caller
+// must call [Reservation.End].
 //
-// One user can have half of the budget, but always gets a first child if there is room, and so does an empty node.
-// A child without a user is never refused: the administrator has determined their number.
-func (r *Runner) Reserve(server, user string) (*Reservation, error) {
+// One user can have half of each budget, but always gets a first child if there is room, and so does an empty node.
+// Only its files prevent the start of a child without a user: the administrator has determined their number.
+func (r *Runner) Reserve(t Tenant) (*Reservation, error) {
+	if err := r.disk.admit(t); err != nil {
+		return nil, err
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	res := &Reservation{runner: r, server: server, user: user, bytes: cmp.Or(r.estimates[server], assumedMemory)}
-	switch all, own := r.memoryUse(user); {
-	case user == "":
-	case own > 0 && own+res.bytes > r.Budget()/2:
-		return nil, ErrUserMemory
-	case all > 0 && all+res.bytes > r.Budget():
-		return nil, ErrNoMemory
+	need := cmp.Or(r.estimates[t.Upstream], amount{memory: assumedMemory, tasks: assumedTasks})
+	if t.User != (record.Principal{}) {
+		if err := r.fits(t.User, need); err != nil {
+			return nil, err
+		}
 	}
-	r.reserved[res] = struct{}{}
+	res := &Reservation{runner: r, tenant: t}
+	r.budget.replace(&res.charge, charge{tenant: t, least: need})
 	return res, nil
 }
 
-// Attach assigns p to the reservation's user, and counts its memory against the reservation.
+// fits returns an error unless user can have need. r.mu must be held.
+func (r *Runner) fits(user record.Principal, need amount) error {
+	all := r.budget.all
+	own := r.budget.byUser[user]
+	tasks := r.taskLimit.budget()
+	switch {
+	case own.memory > 0 && own.memory+need.memory > r.Budget()/2:
+		return ErrUserMemory
+	case all.memory > 0 && all.memory+need.memory > r.Budget():
+		return ErrNoMemory
+	case own.tasks > 0 && own.tasks+need.tasks > tasks/2:
+		return ErrUserTasks
+	case all.tasks > 0 && all.tasks+need.tasks > tasks:
+		return ErrNoTasks
+	}
+	return nil
+}
+
+// Attach assigns p to the reservation's tenant, and counts its usage against the reservation.
 func (res *Reservation) Attach(p *Process) {
-	res.runner.mu.Lock()
-	defer res.runner.mu.Unlock()
-	res.process, p.user = p, res.user
+	r := res.runner
+	res.process = p
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, live := r.live[p]; !live {
+		return
+	}
+	r.budget.replace(&p.charge, charge{tenant: res.tenant, measured: p.charge.measured, least: res.charge.least})
+	r.budget.replace(&res.charge, charge{})
+	r.disk.add(res.tenant, p)
 }
 
 // End releases the reservation. A child that is still running is measured, and sets the size of the next one.
 func (res *Reservation) End() {
-	r, measured := res.runner, int64(0)
-	if p := res.process; p != nil && p.simulated == nil {
-		measured = p.follow(readProcessTable()).private
+	r := res.runner
+	p := res.process
+	var u usage
+	if p != nil && p.simulated == nil {
+		u = p.followNow()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.reserved, res)
+	r.budget.replace(&res.charge, charge{})
+	if _, live := r.live[p]; !live {
+		return
+	}
+	measured := amount{memory: u.private, tasks: u.tasks}
+	r.budget.replace(&p.charge, charge{tenant: res.tenant, measured: measured, least: leastOfChild()})
+	if u.private == 0 || res.tenant.Installation {
+		return
+	}
 	if len(r.estimates) >= maxEstimates {
 		clear(r.estimates)
 	}
-	if measured > 0 {
-		r.estimates[res.server] = max(measured, minMemory)
-	}
+	r.estimates[res.tenant.Upstream] = measured.atLeast(amount{memory: minMemory, tasks: launcherTasks})
 }
 
-// OverBudget reports whether the children use more than the budget.
-func (r *Runner) OverBudget() bool {
+// leastOfChild returns the least that a running child counts for.
+func leastOfChild() amount {
+	if !canMeasure {
+		return amount{memory: assumedMemory, tasks: 1}
+	}
+	return amount{memory: minMemory, tasks: 1}
+}
+
+func (r *Runner) tenantOf(p *Process) Tenant {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	all, _ := r.memoryUse("")
-	return all > r.Budget()
+	return p.charge.tenant
 }
 
-// KillOversized kills any child that alone uses more than the budget. Call it if another child needs memory.
-func (r *Runner) KillOversized() {
+// A consumer is a child and its usage at one time.
+type consumer struct {
+	*Process
+	amount
+}
+
+// consumers returns the live children with their last measurements.
+func (r *Runner) consumers() []consumer {
 	r.mu.Lock()
-	children := slices.Collect(maps.Keys(r.live))
-	r.mu.Unlock()
-	for _, p := range children {
-		if used := p.private.Load(); used > max(r.Budget(), assumedMemory) {
-			p.killForMemory(fmt.Sprintf("it used %d MiB, more than upstreams.process_memory allows for all servers", used>>20))
-		}
-	}
-}
-
-// memoryUse returns the used and reserved memory of all children, and of those of user. r.mu must be held.
-func (r *Runner) memoryUse(user string) (all, own int64) {
-	add := func(of string, bytes int64) {
-		if all += bytes; of == user {
-			own += bytes
-		}
-	}
+	defer r.mu.Unlock()
+	list := make([]consumer, 0, len(r.live))
 	for p := range r.live {
-		add(p.user, p.memory())
+		list = append(list, consumer{p, p.charge.measured})
 	}
-	for res := range r.reserved {
-		used := int64(0)
-		if _, live := r.live[res.process]; live {
-			used = res.process.memory()
-		}
-		add(res.user, max(res.bytes-used, 0))
-	}
-	return all, own
+	return list
 }
 
-// memory returns what p counts for in the budget.
-func (p *Process) memory() int64 {
-	if !canMeasure {
-		return assumedMemory
-	}
-	return max(p.private.Load(), minMemory)
+// withMostMemory and withMostTasks return the largest of children, which must not be empty.
+func withMostMemory(children []consumer) consumer {
+	return slices.MaxFunc(children, func(a, b consumer) int { return cmp.Compare(a.memory, b.memory) })
 }
 
-// protectNode kills the largest child if the children and this process have nearly filled the container or machine.
-// Kubernetes would otherwise kill all of them together. It reports whether more than half is in use.
-func (r *Runner) protectNode(children []*Process) (tight bool) {
-	m, used := &r.c.Memory, int64(0)
-	for _, p := range children {
-		used += p.private.Load()
-	}
-	if m.OnUse != nil {
-		m.OnUse(used)
-	}
-	if m.Total == 0 || used < m.Total/10 { // the children are not the cause
+func withMostTasks(children []consumer) consumer {
+	return slices.MaxFunc(children, func(a, b consumer) int { return cmp.Compare(a.tasks, b.tasks) })
+}
+
+// EvictOversized kills the largest child if it has far more than its share of the resource that Reserve has found
+// to be short. It reports whether a child has exited, so that another Reserve can succeed.
+func (r *Runner) EvictOversized(shortage error) bool {
+	children := r.consumers()
+	if len(children) == 0 {
 		return false
 	}
-	all := used + privateMemory(os.Getpid())
-	if all > m.Total/10*9 {
-		p := slices.MaxFunc(children, func(a, b *Process) int { return cmp.Compare(a.private.Load(), b.private.Load()) })
-		p.killForMemory(fmt.Sprintf("it was the largest process, with %d MiB, when the node had nearly used its %d MiB of memory", p.private.Load()>>20, m.Total>>20))
+	var evicted *Process
+	switch {
+	case errors.Is(shortage, ErrNoMemory), errors.Is(shortage, ErrUserMemory):
+		evicted = r.evictOverMemoryBudget(children)
+	case errors.Is(shortage, ErrNoTasks):
+		evicted = r.evictOverTaskShare(children)
 	}
-	return all > m.Total/2
-}
-
-// killForMemory kills the child, and reports that once.
-func (p *Process) killForMemory(why string) {
-	if !p.overMemory.Swap(true) {
-		p.onTrouble(OverMemory)
-	}
-	p.Kill(why)
+	return evicted != nil && evicted.within(evictionWait)
 }

@@ -7,8 +7,14 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 )
+
+// tenantOf returns the tenant of a user, or a shared process if user is "".
+func tenantOf(user string) process.Tenant {
+	return process.Tenant{Upstream: "notes", User: record.Principal{Subject: user}}
+}
 
 func TestConcurrentStartsStayWithinTheBudget(t *testing.T) {
 	runner := process.NewRunner(process.Config{Memory: process.Memory{Budget: 256 << 20}})
@@ -17,7 +23,7 @@ func TestConcurrentStartsStayWithinTheBudget(t *testing.T) {
 		user string
 		want error
 	}{{"ann", nil}, {"ann", nil}, {"ann", process.ErrUserMemory}, {"bob", nil}, {"cy", nil}, {"dee", process.ErrNoMemory}} {
-		got, err := runner.Reserve("notes", step.user)
+		got, err := runner.Reserve(tenantOf(step.user))
 		if !errors.Is(err, step.want) {
 			t.Fatalf("start %d: got %v, want %v", i, err, step.want)
 		}
@@ -27,7 +33,7 @@ func TestConcurrentStartsStayWithinTheBudget(t *testing.T) {
 	}
 	first.End()
 	for _, user := range []string{"dee", ""} { // a shared process is not refused
-		if _, err := runner.Reserve("notes", user); err != nil {
+		if _, err := runner.Reserve(tenantOf(user)); err != nil {
 			t.Errorf("%q: %v", user, err)
 		}
 	}

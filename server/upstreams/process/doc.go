@@ -2,7 +2,10 @@
 //
 //	runner := process.NewRunner(process.Config{Reaper: []string{self, "reap-children"}})
 //	go runner.Run(ctx) // the owner must wait for Run to return
+//	reservation, err := runner.Reserve(tenant)
 //	child, err := runner.Start(command, log, nil)
+//	reservation.Attach(child)
+//	reservation.End() // when the child has started up
 //	defer child.Stop()
 //	err = child.Send(ctx, line)
 //	lines := process.NewLines(child, 16<<20)
@@ -22,6 +25,9 @@
 //   - A child runs in the sandbox that its Command specifies, or not at all. See package confine.
 //   - On Linux, a child and its descendants are limited to [MaxProcesses] processes and to the
 //     Command's memory limit. They are measured every second and killed if they exceed a limit.
+//   - The Runner divides memory, tasks and disk space among [Tenant]s. [Runner.Reserve] admits a start, and the largest
+//     consumer is killed before the node runs out. [Runner.Evictions] names it. No file is deleted for space.
+//   - A start and a stop read only that child's processes, and a sample reads only those that have run.
 //   - When running as PID 1 in a container, Run reaps orphans. It never reaps a child that other
 //     code in this process is waiting for.
 //   - Memory use is bounded to one line at a time plus the last [LogBytes] of the child's stderr,

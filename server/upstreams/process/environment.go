@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 )
 
 // networkVariables lists, in lower case, the variables that programs need in a corporate network. A
@@ -42,35 +41,4 @@ func (p *Process) WithheldVariables() (names []string) {
 	}
 	slices.Sort(names)
 	return names
-}
-
-// WatchEnvFiles returns a function to poll, which reports whether the command's EnvFiles hold other
-// values than the child received. It compares contents, so it does not matter how a file is replaced.
-//
-// An update can be incomplete. New values therefore count only if two consecutive polls agree, and not
-// while a file is unreadable. A file that has become empty is not a change.
-func (p *Process) WatchEnvFiles() (changed func() bool) {
-	received := p.env[len(p.env)-len(p.envFiles):]
-	var last []string
-	var warn sync.Once
-	return func() bool {
-		before, now := last, slices.Clone(received)
-		last = nil
-		for i, pair := range p.envFiles {
-			key, name, _ := strings.Cut(pair, "=")
-			if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-				continue // reading a named pipe would block
-			}
-			value, err := readValue(name)
-			if err != nil {
-				warn.Do(func() { p.log.Say("mcpraft: changes to env_files wait until the file of " + key + " is readable") })
-				return false
-			}
-			if value != "" {
-				now[i] = key + "=" + value
-			}
-		}
-		last = now
-		return !slices.Equal(now, received) && slices.Equal(now, before)
-	}
 }

@@ -8,9 +8,6 @@ import (
 	"syscall"
 )
 
-// canMeasure reports whether readProcessTable works on this platform.
-const canMeasure = false
-
 // ownSession returns attributes that start a child in a new session and process group, without a
 // terminal. If the parent is killed, the reaper kills the child, slightly later than the kernel
 // would on Linux.
@@ -21,12 +18,6 @@ func await(cmd *exec.Cmd, last func()) {
 	_ = cmd.Wait()
 	last()
 }
-
-func startTime(int) uint64 { return 0 }
-
-func privateMemory(int) int64 { return 0 }
-
-func readProcessTable() *processTable { return newCensus() }
 
 // unread returns the number of unread bytes in a pipe, given its write end. On macOS, FIONREAD
 // returns 0 for that end, but fstat reports the count as the size (pipe_stat in XNU's sys_pipe.c).

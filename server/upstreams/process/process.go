@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"os/exec"
-	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -33,6 +30,8 @@ const (
 	eofGrace   = 2 * time.Second // between closing stdin and SIGTERM, as in the SDKs' clients
 	termGrace  = 2 * time.Second // between SIGTERM and SIGKILL
 	drainLimit = time.Second     // time allowed to read remaining output after exit
+
+	evictionWait = 2 * time.Second // for a killed child to exit and return its resources
 )
 
 // ErrEnded indicates that the child has exited.
@@ -46,6 +45,8 @@ const (
 	StderrFlood    Trouble = "stderr_flood"    // stderr was throttled; reported once
 	OverMemory     Trouble = "memory_limit"    // killed for exceeding its memory limit, or the node's
 	OverProcesses  Trouble = "process_limit"   // killed for exceeding MaxProcesses
+	OverTasks      Trouble = "task_limit"      // killed because the node was short of processes and threads
+	OverDisk       Trouble = "disk_space"      // killed because its files were filling the disk
 	SIGTERMIgnored Trouble = "sigterm_ignored" // killed because it did not exit after SIGTERM
 	InputUnread    Trouble = "input_unread"    // killed because it did not read its input
 )
@@ -56,9 +57,9 @@ type Process struct {
 	runner *Runner
 	cmd    *exec.Cmd
 	log    *Log
-	began  uint64 // see startTime
-	limit  int64  // resident memory limit in bytes; 0 means no limit
-	user   string // see Reservation.Attach; guarded by runner.mu
+	limit  int64    // resident memory limit in bytes; 0 means no limit
+	charge charge   // guarded by runner.mu
+	dirs   []string // its private directories
 
 	env      []string // before the sandbox changes it; ends with the variables from envFiles
 	envFiles []string
@@ -68,7 +69,7 @@ type Process struct {
 
 	volumesChanged func() bool // see SandboxOutdated
 	exposesSecret  func() bool
-	overMemory     atomic.Bool
+	eviction       atomic.Pointer[Eviction]
 
 	in, out pipeEnd // the parent's ends of the pipes
 	errs    *os.File
@@ -77,14 +78,16 @@ type Process struct {
 
 	turn     chan struct{} // write lock: a writer takes the single token
 	resident atomic.Int64
-	private  atomic.Int64           // see budget.go
+	activity atomic.Uint64
+	output   atomic.Int64           // bytes read from stdout and stderr
 	why      atomic.Pointer[string] // reason this process stopped or killed the child
 
 	onTrouble func(Trouble)
 
-	mu               sync.Mutex     // guards over and descendantGroups
+	mu               sync.Mutex     // guards over, descendantGroups and pids
 	over             bool           // the child has exited and its PID may be reused
 	descendantGroups map[int]uint64 // groups created by descendants, with their leaders' start times
+	pids             []int          // of the family at the last measurement
 
 	begun chan error    // result of starting the child
 	done  chan struct{} // closed after the child and its group have exited
@@ -125,6 +128,7 @@ func (p *Process) CloseInput() { _ = p.in.Close() }
 // Read reads the child's stdout. It returns io.EOF after the child has exited.
 func (p *Process) Read(b []byte) (int, error) {
 	n, err := p.out.Read(b)
+	p.output.Add(int64(n))
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = io.EOF // treat a locally closed pipe as EOF too
 	}
@@ -195,7 +199,7 @@ func NotSent(err error) bool { return errors.Is(err, ErrEnded) || errors.Is(err,
 func (p *Process) Stop() {
 	p.because("stopped")
 	if p.simulated == nil {
-		p.follow(readProcessTable())
+		p.followNow()
 	}
 	_ = p.in.Close()
 	if p.within(eofGrace) {
@@ -210,73 +214,15 @@ func (p *Process) Stop() {
 	<-p.done
 }
 
-// Kill sends SIGKILL to the group and returns without waiting.
+// Kill sends SIGKILL to the family and returns without waiting.
 func (p *Process) Kill(why string) {
 	p.because(why)
 	if p.simulated != nil {
 		p.simulated.exit()
 		return
 	}
-	p.follow(readProcessTable())
-	p.signal(syscall.SIGKILL)
-}
-
-// follow records the process groups created by the child's descendants, so that they are killed
-// with the child, and returns the total usage. It misses a group whose parent exits before a scan.
-func (p *Process) follow(c *processTable) usage {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.over {
-		p.private.Store(0)
-		return usage{}
-	}
-	known := append([]int{p.PID()}, slices.Collect(maps.Keys(p.descendantGroups))...)
-	groups, u := c.family(known)
-	descendantGroups := make(map[int]uint64)
-	for _, g := range groups {
-		if began, ok := p.descendantGroups[g]; ok {
-			descendantGroups[g] = began
-		} else if g != p.PID() {
-			descendantGroups[g] = startTime(g)
-		}
-	}
-	p.descendantGroups = descendantGroups
-	p.resident.Store(u.resident)
-	p.private.Store(u.private)
-	return u
-}
-
-// groups returns the child's process group and those of its descendants, with their leaders' start
-// times.
-func (p *Process) groups() map[int]uint64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.over {
-		return nil
-	}
-	groups := map[int]uint64{p.PID(): p.began}
-	maps.Copy(groups, p.descendantGroups)
-	return groups
-}
-
-// signal sends s to the process group unless the child has exited.
-func (p *Process) signal(s syscall.Signal) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.over {
-		signalGroup(p.PID(), s)
-	}
-}
-
-// last kills the rest of the process group, before its ID can be reused, and all descendant groups.
-func (p *Process) last() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	signalGroup(p.PID(), syscall.SIGKILL)
-	for group, began := range p.descendantGroups {
-		killGroup(group, began)
-	}
-	p.over = true
+	p.followNow()
+	p.killFamily()
 }
 
 func (p *Process) because(why string) { p.why.CompareAndSwap(nil, &why) }
@@ -292,11 +238,8 @@ func (p *Process) within(d time.Duration) bool {
 	}
 }
 
-// live starts the child and waits for it to exit. The kernel sends the parent-death signal when the
-// thread that started the child exits, so the goroutine stays locked to its thread.
+// live starts the child and waits for it to exit.
 func (p *Process) live(c *Command, theirs []*os.File) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	closeSandbox, err := p.start(c)
 	for _, f := range theirs {
 		f.Close()
@@ -306,7 +249,6 @@ func (p *Process) live(c *Command, theirs []*os.File) {
 		p.begun <- err
 		return
 	}
-	p.began = startTime(p.PID())
 	p.runner.started(p)
 	p.begun <- nil
 	var readers sync.WaitGroup
@@ -323,9 +265,6 @@ func (p *Process) live(c *Command, theirs []*os.File) {
 	_ = p.in.Close()
 	close(p.done)
 }
-
-// ExceededMemory reports whether the child was killed for using too much memory.
-func (p *Process) ExceededMemory() bool { return p.overMemory.Load() }
 
 // How describes how the process exited, including its last relevant output. The text is safe to
 // show to unauthenticated clients. It is valid after Done is closed.
@@ -368,6 +307,7 @@ func (p *Process) readErrors() {
 	onTrouble := false
 	for {
 		n, err := p.errs.Read(buffer)
+		p.output.Add(int64(n))
 		_, _ = p.log.Write(buffer[:n])
 		if err != nil {
 			return

@@ -13,19 +13,29 @@ func TestAChildThatForksWithoutEndIsKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	now := newCensus()
-	now.add(p.PID(), 1, p.PID(), 0)
+	now := newProcessTable()
+	now.add(&processInfo{pid: p.PID(), parent: 1, group: p.PID()})
 	helper := 1 << 30 // a number that no process has
 	for i := 1; i < MaxProcesses; i++ {
-		now.add(helper+i, p.PID(), helper, 0) // in a session of their own
+		now.add(&processInfo{pid: helper + i, parent: p.PID(), group: helper}) // in a session of their own
 	}
-	if p.hold(p.follow(now)); len(troubles) != 0 {
+	p.enforceOwnLimits(p.follow(now))
+	if len(troubles) != 0 {
 		t.Fatalf("%v at the limit", troubles)
 	}
-	now.add(helper, p.PID(), helper, 0)
-	p.hold(p.follow(now))
+	now.add(&processInfo{pid: helper, parent: p.PID(), group: helper})
+	p.enforceOwnLimits(p.follow(now))
 	<-p.Done()
 	if len(troubles) != 1 || troubles[0] != OverProcesses || !strings.Contains(p.Err().Error(), "513 processes") {
 		t.Errorf("%v, %v", troubles, p.Err())
+	}
+}
+
+func TestAnOrphanDoesNotJoinTheFamilyThatReusesItsParentsPID(t *testing.T) {
+	table := newProcessTable()
+	table.add(&processInfo{pid: 10, parent: 1, group: 10, started: 500})
+	table.add(&processInfo{pid: 20, parent: 10, group: 20, started: 100})
+	if groups, _ := table.family([]int{10}); groups[20] {
+		t.Error("the family includes a process that is older than its first")
 	}
 }

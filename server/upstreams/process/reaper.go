@@ -4,58 +4,111 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/exec"
 	"os/signal"
+	"sync"
 	"syscall"
+	"time"
 )
 
-// A reaper is the helper process that kills any remaining children if this process is killed. It is
+// reaperTimeout is how long the helper can leave its input unread before it is replaced.
+const reaperTimeout = time.Second
+
+// A reaper manages the helper process that kills any remaining children if this process is killed. The helper is
 // notified over a pipe when each process group starts and exits. EOF on the pipe means that this
-// process is gone.
+// process is gone. A reaper is safe for concurrent use.
 type reaper struct {
-	cmd    *exec.Cmd
-	to     io.WriteCloser
+	argv []string // if it is empty, the reaper does nothing
+	log  *slog.Logger
+
+	mu     sync.Mutex
+	cmd    *exec.Cmd // nil until the first group, and after a failure
+	to     *os.File
 	groups map[int]uint64 // registered groups, with their leaders' start times
 }
 
-func startReaper(argv []string) (*reaper, error) {
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env = []string{}
-	cmd.Dir = "/"
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	to, err := cmd.StdinPipe()
-	if err != nil {
-		return nil, err
+// add registers a group whose leader started at the time began. It starts a helper if there is none or if it
+// has failed.
+func (r *reaper) add(group int, began uint64) {
+	if len(r.argv) == 0 {
+		return
 	}
-	if err := cmd.Start(); err != nil {
-		to.Close()
-		return nil, err
-	}
-	return &reaper{cmd: cmd, to: to}, nil
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.groups[group] = began
+	r.notify(fmt.Appendf(nil, "+ %d %d\n", group, began))
 }
 
-// set replaces the registered groups.
-func (r *reaper) set(groups map[int]uint64) error {
-	w := bufio.NewWriter(r.to)
-	for group, began := range groups {
-		if known, ok := r.groups[group]; !ok || known != began {
-			fmt.Fprintf(w, "+ %d %d\n", group, began)
-		}
+func (r *reaper) remove(group int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, ok := r.groups[group]; !ok {
+		return
 	}
-	for group := range r.groups {
-		if _, ok := groups[group]; !ok {
-			fmt.Fprintf(w, "- %d 0\n", group)
-		}
+	delete(r.groups, group)
+	r.notify(fmt.Appendf(nil, "- %d 0\n", group))
+}
+
+// notify sends a change to the helper, or all groups to a new helper. r.mu must be held.
+func (r *reaper) notify(change []byte) {
+	if r.cmd != nil && r.send(change) == nil {
+		return
 	}
-	r.groups = groups
-	return w.Flush()
+	if err := r.start(); err != nil {
+		r.log.Error("cannot start the helper that kills child processes if this process is killed", "error", err)
+	}
+}
+
+func (r *reaper) start() error {
+	from, to, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	cmd := exec.Command(r.argv[0], r.argv[1:]...)
+	cmd.Env = []string{}
+	cmd.Dir = "/"
+	cmd.Stdin = from
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		to.Close()
+		return err
+	}
+	r.cmd = cmd
+	r.to = to
+	var all []byte
+	for group, began := range r.groups {
+		all = fmt.Appendf(all, "+ %d %d\n", group, began)
+	}
+	return r.send(all)
+}
+
+// send writes to the helper. After an error, it kills the helper, which would otherwise act on the end of its input.
+func (r *reaper) send(lines []byte) error {
+	_ = r.to.SetWriteDeadline(time.Now().Add(reaperTimeout))
+	_, err := r.to.Write(lines)
+	if err != nil {
+		_ = r.cmd.Process.Kill()
+		r.stop()
+	}
+	return err
 }
 
 // close stops the helper, which kills every group that is still registered.
 func (r *reaper) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.cmd != nil {
+		r.stop()
+	}
+}
+
+func (r *reaper) stop() {
 	_ = r.to.Close()
 	_ = r.cmd.Wait()
+	r.cmd = nil
 }
 
 // Reap is the main function of the helper process. It reads process group registrations from in,

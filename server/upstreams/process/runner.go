@@ -10,17 +10,12 @@ import (
 	"os/exec"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/net/outbound"
-	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
-)
-
-// Intervals between measurements of the children's resource usage.
-const (
-	sampleEvery      = time.Second
-	sampleEveryTight = sampleEvery / 4 // while more than half of the memory is in use
 )
 
 // Config configures a Runner.
@@ -38,22 +33,39 @@ type Config struct {
 	Env func() []string
 
 	Memory Memory
+	Disk   Disk
+
+	// GroupTasks, if not nil, returns the number of tasks and their limit in the cgroup with the least room. The limit
+	// is 0 if there is none.
+	GroupTasks func() (used, limit int64)
+
 	Logger *slog.Logger // nil means discard
 }
 
-// A Runner starts children and ensures that none outlives it. It is safe for concurrent use. Run
-// must be called only once.
+// A Runner starts children, divides the node's memory, tasks and disk space among them, and ensures that none
+// outlives it. It is safe for concurrent use. Run must be called only once.
 type Runner struct {
-	c   Config
-	log *slog.Logger
+	c Config
 
-	launcher *confine.Launcher
+	launcher  *confine.Launcher
+	reaper    reaper
+	checks    fileChecks
+	disk      *diskGuard
+	evictions evictionLog
+
+	firstUse   sync.Once
+	hasStarted atomic.Bool // a child
+
+	sampling        sync.Mutex // held during a sample; guards the next three fields
+	table           *processTable
+	sampledEmpty    bool      // the last sample had no children
+	tasksShortSince time.Time // see protectTasks
 
 	mu        sync.Mutex
 	live      map[*Process]struct{}
-	reserved  map[*Reservation]struct{}
-	estimates map[string]int64 // memory of the last child, by server
-	reaper    *reaper          // nil if not needed yet or not configured
+	budget    budget
+	taskLimit taskLimit
+	estimates map[string]amount // size of the last child, by upstream
 	closed    bool
 
 	running sync.WaitGroup // goroutines running Process.live
@@ -64,24 +76,28 @@ func NewRunner(c Config) *Runner {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Runner{
-		c: c, log: c.Logger, launcher: confine.NewLauncher(c.SandboxDir),
-		live: make(map[*Process]struct{}), reserved: make(map[*Reservation]struct{}), estimates: make(map[string]int64),
+	r := &Runner{
+		c:         c,
+		launcher:  confine.NewLauncher(c.SandboxDir),
+		reaper:    reaper{argv: c.Reaper, log: c.Logger, groups: make(map[int]uint64)},
+		table:     newProcessTable(),
+		live:      make(map[*Process]struct{}),
+		budget:    budget{byUser: make(map[record.Principal]amount)},
+		estimates: make(map[string]amount),
 	}
+	r.disk = newDiskGuard(c.Disk, c.SandboxDir, func() { r.sample() })
+	return r
 }
 
 // Run monitors the children's resource usage until ctx is done. It then kills the remaining
 // children and waits for them, and Start fails from then on. As PID 1 in a container, Run also
 // reaps orphans.
 func (r *Runner) Run(ctx context.Context) error {
-	var reaping sync.WaitGroup
-	defer reaping.Wait()
-	reaping.Go(func() { ReapOrphans(ctx) })
-	for pause := sampleEvery; wait.Sleep(ctx, pause) == nil; {
-		if pause = sampleEvery; r.sample() {
-			pause = sampleEveryTight
-		}
-	}
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() { ReapOrphans(ctx) })
+	loops.Go(func() { r.disk.run(ctx) })
+	r.sampleLoop(ctx)
 	r.close()
 	return ctx.Err()
 }
@@ -89,26 +105,13 @@ func (r *Runner) Run(ctx context.Context) error {
 func (r *Runner) close() {
 	r.mu.Lock()
 	r.closed = true
-	left := r.processes()
+	left := slices.Collect(maps.Keys(r.live))
 	r.mu.Unlock()
 	for _, p := range left {
 		p.Kill("the node is stopping")
 	}
 	r.running.Wait()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.reaper != nil {
-		r.reaper.close()
-	}
-}
-
-// processes returns the live children. The caller must hold r.mu.
-func (r *Runner) processes() []*Process {
-	list := make([]*Process, 0, len(r.live))
-	for p := range r.live {
-		list = append(list, p)
-	}
-	return list
+	r.reaper.close()
 }
 
 // errClosed is returned by Start after the Runner has stopped.
@@ -127,9 +130,14 @@ func (r *Runner) Start(c Command, log *Log, onTrouble func(Trouble)) (*Process, 
 	if err != nil {
 		return nil, err
 	}
-	if p.onTrouble = onTrouble; onTrouble == nil {
+	p.onTrouble = onTrouble
+	if onTrouble == nil {
 		p.onTrouble = func(Trouble) {}
 	}
+	r.firstUse.Do(func() {
+		createSpareThreads(r.readTaskLimitNow())
+		r.hasStarted.Store(true)
+	})
 	r.mu.Lock()
 	if r.closed {
 		r.mu.Unlock()
@@ -166,6 +174,7 @@ func (r *Runner) prepare(c Command, log *Log) (_ *Process, theirs []*os.File, er
 	p := &Process{
 		runner: r, log: log, limit: c.MemoryLimit, env: slices.Clone(env), envFiles: c.EnvFiles,
 		turn: make(chan struct{}, 1), begun: make(chan error, 1), done: make(chan struct{}),
+		descendantGroups: make(map[int]uint64),
 	}
 	p.turn <- struct{}{}
 	args, hidden := c.commandLine()
@@ -194,71 +203,21 @@ func (r *Runner) prepare(c Command, log *Log) (_ *Process, theirs []*os.File, er
 
 // started registers p. It is called from p's goroutine, before Start returns p.
 func (r *Runner) started(p *Process) {
+	r.reaper.add(p.PID(), startTime(p.PID()))
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	r.live[p] = struct{}{}
-	if r.closed {
-		defer p.Kill("the node is stopping")
+	r.budget.replace(&p.charge, charge{least: leastOfChild()})
+	closed := r.closed
+	r.mu.Unlock()
+	if closed {
+		p.Kill("the node is stopping")
 	}
-	if err := r.updateReaper(); err != nil {
-		r.log.Error("cannot start the helper that kills child processes if this process is killed", "error", err)
-	}
-}
-
-// updateReaper registers the current process groups with the helper. It starts a helper if there is
-// none or if it has failed. The caller must hold r.mu.
-func (r *Runner) updateReaper() (err error) {
-	if len(r.c.Reaper) == 0 {
-		return nil
-	}
-	groups := make(map[int]uint64)
-	for p := range r.live {
-		maps.Copy(groups, p.groups())
-	}
-	if r.reaper != nil {
-		if r.reaper.set(groups) == nil {
-			return nil
-		}
-		r.reaper.close()
-	}
-	if r.reaper, err = startReaper(r.c.Reaper); err != nil {
-		return err
-	}
-	return r.reaper.set(groups)
 }
 
 func (r *Runner) ended(p *Process) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.live, p)
-	_ = r.updateReaper() // the next start reports a failure
-}
-
-// sample measures all children and their descendants, and kills any that exceed a limit. It reports
-// whether memory is tight.
-func (r *Runner) sample() (tight bool) {
-	r.mu.Lock()
-	list := r.processes()
-	r.mu.Unlock()
-	if len(list) > 0 {
-		now := readProcessTable()
-		for _, p := range list {
-			p.hold(p.follow(now))
-		}
-		r.mu.Lock()
-		_ = r.updateReaper() // as in ended
-		r.mu.Unlock()
-	}
-	return r.protectNode(list)
-}
-
-// hold kills the child and its descendants if u exceeds a limit.
-func (p *Process) hold(u usage) {
-	switch {
-	case p.limit > 0 && u.resident > p.limit:
-		p.killForMemory(fmt.Sprintf("its process group used %d MiB of memory, exceeding the limit of %d MiB (memory_limit)", u.resident>>20, p.limit>>20))
-	case u.processes > MaxProcesses:
-		p.onTrouble(OverProcesses)
-		p.Kill(fmt.Sprintf("it ran %d processes, including children, exceeding the limit of %d", u.processes, MaxProcesses))
-	}
+	r.disk.remove(p.charge.tenant, p)
+	r.budget.replace(&p.charge, charge{tenant: p.charge.tenant})
 }

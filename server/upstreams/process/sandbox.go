@@ -34,16 +34,12 @@ func (c *Command) SandboxWarnings(l *confine.Launcher) []string {
 // absolutePath matches an absolute path within an argument or a variable.
 var absolutePath = regexp.MustCompile(`/[^\s"',:;&=()]*`)
 
-// SandboxOutdated reports whether an update to a Kubernetes volume has replaced files that the child's
-// sandbox granted individually. Only a new process can read the new files.
-func (p *Process) SandboxOutdated() bool { return p.volumesChanged() }
-
-// CanReadSecret reports whether a protected file was replaced with a file that the child can read.
-func (p *Process) CanReadSecret() bool { return p.exposesSecret() }
-
-// namedPaths returns everything in c that looks like an absolute path.
+// namedPaths returns everything in c that looks like an absolute path, except in a user's key.
 func (c *Command) namedPaths() (used []string) {
 	for _, text := range slices.Concat([]string{c.Path, c.Dir}, c.Args, c.Env, c.EnvFiles) {
+		if c.PersonalEnv != "" && strings.HasPrefix(text, c.PersonalEnv+"=") {
+			continue
+		}
 		used = append(used, absolutePath.FindAllString(text, -1)...)
 		if i := strings.Index(text, "/"); i >= 0 {
 			used = append(used, text[i:]) // a path can also contain the separators
@@ -60,9 +56,7 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 	for _, warning := range c.SandboxWarnings(p.runner.launcher) {
 		p.log.Say("mcpraft: " + warning)
 	}
-	used := c.namedPaths()
-	versions := c.Sandbox.VolumeVersions(used)
-	p.volumesChanged = func() bool { return !slices.Equal(versions, c.Sandbox.VolumeVersions(used)) }
+	p.volumesChanged = p.runner.checks.watchVolumes(c)
 	sandbox, err := p.runner.launcher.Start(p.cmd, &c.Sandbox)
 	if _, ok := err.(*fs.PathError); ok { //nolint:errorlint // errors that wrap one are already explained
 		err = explain(p.cmd, err)
@@ -70,7 +64,12 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	p.plan, p.exposesSecret = sandbox.Plan, sandbox.ExposesSecret
+	p.plan = sandbox.Plan
+	p.exposesSecret = p.runner.checks.watchSecrets(c, sandbox)
+	p.dirs = sandbox.Dirs()
+	if in := c.Sandbox.Installation; in.Writable {
+		p.dirs = append(p.dirs, in.Dir)
+	}
 	if detail := sandbox.Plan.Detail(); detail != "" {
 		p.log.Say(fmt.Sprintf("mcpraft: sandbox level %s: %s", p.plan.Level, detail))
 	} else if p.plan.Level != confine.Off {

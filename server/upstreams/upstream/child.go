@@ -154,11 +154,11 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if !reflect.DeepEqual(command, up.command) {
 		up.startedOther.Store(true)
 	}
-	memory, err := up.reserveMemory(ctx, k)
+	resources, err := up.reserveResources(ctx, k)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer memory.End()
+	defer resources.End()
 	ran, finish, err := cs.table.AwaitInstall(ctx, up.programName(), command)
 	if err != nil {
 		return nil, nil, errNotHeld(claim)
@@ -179,9 +179,9 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 		home.Close(ctx)
 		return nil, nil, err
 	}
+	resources.Attach(started.Proc)
 	up.followFiles(home, started)
 	cs.notifyDemand()
-	memory.Attach(started.Proc)
 	up.stopWithAccount(ch, k, c, started.Proc.Done())
 	ch.startupTimeout = up.startupTimeout(ran)
 	st, err := up.initializeProcess(ctx, c, ch, started)

@@ -162,11 +162,8 @@ func (l *childLink) run(ctx context.Context, out *call) (*mcp.Message, error) {
 			WithReason(fault.ReasonMayHaveRun).
 			WithHint("the call may have been executed; to give calls more time, run: mcpraft upstreams set %s --failover-timeout 5m", alias).WithDetail("upstream", alias)
 	}
-	if errors.Is(err, demux.ErrStreamEnded) && c.Proc.ExceededMemory() {
-		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q ended before it responded: it exceeded its memory_limit, or the node ran out of memory", alias).
-			WithDetail(callcause.Detail, callcause.ProcessExited).
-			WithReason(fault.ReasonMayHaveRun).
-			WithHint("the call may have been executed; to see which, run: mcpraft upstreams logs %s", alias).WithDetail("upstream", alias)
+	if eviction := c.Proc.Eviction(); eviction != nil && errors.Is(err, demux.ErrStreamEnded) {
+		return nil, out.up.evictedError(eviction)
 	}
 	if err != nil && c.Slot.Health.LastResponse() == before {
 		out.path.channel().recordSilence(ctx, err)

@@ -49,7 +49,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		children:     counter("process_events_total", "Process events of stdio servers on this node: restarted, crashed, took over.", "event"),
 		invalidLines: counter("process_garbage_total", "Standard output lines of stdio servers, and lines and frames from TCP or WebSocket servers, that are not MCP messages."),
 		failover:     counter("failovers_total", "Changes of the URL that an upstream's new sessions and calls use."),
-		problems:     counter("process_troubles_total", "Problems with stdio server processes on this node, by reason: stderr_flood, memory_limit, process_limit, sigterm_ignored, input_unread.", "reason"),
+		problems:     counter("process_troubles_total", "Problems with stdio server processes on this node, by reason: stderr_flood, memory_limit, task_limit, disk_space, process_limit, sigterm_ignored, input_unread.", "reason"),
 		denied:       counter("sandbox_denied_connections_total", "Connections of stdio servers on this node that the sandbox's proxy denied. Repeated denials for one host are added once a minute."),
 		panics:       prometheus.NewCounter(prometheus.CounterOpts(opts("panics_total", "Panics in tasks that read from or maintain upstreams. The task was abandoned or restarted."))),
 	}

@@ -139,7 +139,7 @@ func addNodeProblems(view *adminapi.ClusterStatus, members []*adminapi.Status) {
 		if view.Attention = append(view.Attention, s.Attention...); s.DiskWarning != "" {
 			view.Attention = append(view.Attention, adminapi.Problem{
 				Level: adminapi.ProblemWarn, Kind: adminapi.ProblemDiskSpace, Node: s.Node, Text: s.Node + ": " + s.DiskWarning,
-				NextStep: "Free up space, or enlarge the disk. The audit log is usually the largest part of the data directory.",
+				NextStep: "Free up space, or enlarge the disk. The audit log and the files of stdio servers are usually the largest parts of the data directory.",
 			})
 		}
 	}

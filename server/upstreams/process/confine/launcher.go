@@ -13,6 +13,7 @@ import (
 type Launcher struct {
 	dirs    privateDirs
 	support func() Support
+	spawner spawner
 }
 
 // NewLauncher returns a Launcher that creates the private directories of programs below dir. No
@@ -64,12 +65,17 @@ type Sandbox struct {
 	cache      string
 	remove     []string // directories that Close removes
 
-	exposesSecret func() bool // nil without rules
+	readable map[inode]bool // see Exposes
+
+	spawn        func(*exec.Cmd) error
+	releaseSpawn func()
 }
 
-// ExposesSecret reports whether a secret path has come to lead to a file that the program can read. Rules
-// apply to inodes, so a rename or a changed link can cause that. Only a new process loses the access.
-func (s *Sandbox) ExposesSecret() bool { return s.exposesSecret != nil && s.exposesSecret() }
+// Dirs returns the private directories that the program can write.
+func (s *Sandbox) Dirs() []string {
+	dirs := []string{s.home, s.temp, s.cache}
+	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" })
+}
 
 // Start starts cmd under p. cmd.Env must be the program's complete environment, to which Start adds
 // the variables for the private directories and the proxy. If cmd.Dir is empty, the program runs in
@@ -79,6 +85,8 @@ func (l *Launcher) Start(cmd *exec.Cmd, p *Policy) (_ *Sandbox, err error) {
 	if s.Plan, err = l.Plan(p); err != nil {
 		return nil, err
 	}
+	s.spawn = l.spawner.acquire()
+	s.releaseSpawn = sync.OnceFunc(l.spawner.release)
 	defer func() {
 		if err != nil {
 			s.Close()
@@ -87,8 +95,9 @@ func (l *Launcher) Start(cmd *exec.Cmd, p *Policy) (_ *Sandbox, err error) {
 	if err := l.dirs.prepare(s, cmd, p); err != nil {
 		return nil, fmt.Errorf("cannot create the sandbox's directories: %w", err)
 	}
-	if replaceHome(cmd); s.Plan.Level == Off {
-		return s, cmd.Start()
+	replaceHome(cmd)
+	if s.Plan.Level == Off {
+		return s, s.spawn(cmd)
 	}
 	if err := checkLocation(cmd, newExclusion(p.Protected.Secret), s, &p.Installation); err != nil {
 		return nil, err
@@ -117,6 +126,7 @@ func programPath(cmd *exec.Cmd) string {
 // Close closes the proxy's listener and removes the temporary directories. Call it after the program
 // has exited.
 func (s *Sandbox) Close() {
+	s.releaseSpawn()
 	if s.Proxy != nil {
 		s.Proxy.Close()
 	}

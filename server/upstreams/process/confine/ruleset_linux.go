@@ -149,13 +149,6 @@ func grantTargets(paths []string) (targets []string) {
 	return targets
 }
 
-// An inode identifies a file. Landlock rules apply to inodes, so a rule for a hard link or a bind
-// mount would also cover the original.
-type inode struct {
-	major, minor uint32
-	number       uint64
-}
-
 // statInode returns the inode of path, relative to dirfd, without waiting for a file server.
 func statInode(dirfd int, path string) (id inode, isDir bool, err error) {
 	var st unix.Statx_t
@@ -234,16 +227,17 @@ func (r *ruleset) add(path string, rights uint64, skip map[inode]bool) {
 	}
 }
 
-// allowsReading reports whether a rule covers the file to which any of paths now leads.
-func (r *ruleset) allowsReading(paths []string) bool {
+// SecretFiles returns the files to which the secret paths now lead.
+func (p *Protected) SecretFiles() SecretFiles {
+	var files SecretFiles
 	checked := map[string]bool{"": true}
-	for _, path := range paths {
+	for _, path := range p.Secret {
 		for at, _ := resolve(path); !checked[at]; at = filepath.Dir(at) {
 			checked[at] = true
-			if id, _, err := statInode(unix.AT_FDCWD, at); err == nil && r.readable[id] {
-				return true
+			if id, _, err := statInode(unix.AT_FDCWD, at); err == nil {
+				files.inodes = append(files.inodes, id)
 			}
 		}
 	}
-	return false
+	return files
 }

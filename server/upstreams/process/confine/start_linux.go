@@ -55,8 +55,8 @@ func (s *Sandbox) launch(cmd *exec.Cmd, p *Policy) (err error) {
 	if err != nil {
 		return fmt.Errorf("cannot build the sandbox: %w", err)
 	}
-	s.exposesSecret = func() bool { return rules.allowsReading(p.Protected.Secret) }
-	proxy, result, err := runLauncher(cmd, q, rules.file)
+	s.readable = rules.readable
+	proxy, result, err := runLauncher(cmd, s.spawn, q, rules.file)
 	if proxy != nil {
 		s.Proxy = proxy
 	}
@@ -88,7 +88,7 @@ func withProxy(env []string, port int) []string {
 
 // runLauncher starts cmd as the launcher and sends it q. If the result and the error are nil, the
 // launcher has become the program or has been killed, and the caller must wait for cmd.
-func runLauncher(cmd *exec.Cmd, q *request, ruleset *os.File) (proxy net.Listener, result *report, err error) {
+func runLauncher(cmd *exec.Cmd, spawn func(*exec.Cmd) error, q *request, ruleset *os.File) (proxy net.Listener, result *report, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, err
@@ -98,7 +98,7 @@ func runLauncher(cmd *exec.Cmd, q *request, ruleset *os.File) (proxy net.Listene
 	ours.Close()
 	if err == nil {
 		defer control.Close()
-		err = startLauncher(cmd, q.Listen, theirs, ruleset)
+		err = startLauncher(cmd, spawn, q.Listen, theirs, ruleset)
 	}
 	theirs.Close()
 	if err != nil {
@@ -122,7 +122,7 @@ func runLauncher(cmd *exec.Cmd, q *request, ruleset *os.File) (proxy net.Listene
 }
 
 // startLauncher starts this binary in place of cmd's program.
-func startLauncher(cmd *exec.Cmd, namespace bool, files ...*os.File) error {
+func startLauncher(cmd *exec.Cmd, spawn func(*exec.Cmd) error, namespace bool, files ...*os.File) error {
 	program := cmd.Path
 	defer func() { cmd.Path = program }() // for the caller's error messages
 
@@ -138,7 +138,7 @@ func startLauncher(cmd *exec.Cmd, namespace bool, files ...*os.File) error {
 		attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: os.Getegid(), HostID: os.Getegid(), Size: 1}}
 		attr.AmbientCaps = []uintptr{unix.CAP_NET_ADMIN} // to enable the loopback interface
 	}
-	return cmd.Start()
+	return spawn(cmd)
 }
 
 // receiveListener reads the first byte of the launcher's response, and returns the listener that it
@@ -183,7 +183,7 @@ func detect() Support {
 
 func probe(namespace bool) (abi int, err error) {
 	cmd := &exec.Cmd{Dir: "/"}
-	proxy, result, err := runLauncher(cmd, &request{Probe: true, Listen: namespace, Filter: compile(nil)}, nil)
+	proxy, result, err := runLauncher(cmd, (*exec.Cmd).Start, &request{Probe: true, Listen: namespace, Filter: compile(nil)}, nil)
 	if proxy != nil {
 		proxy.Close()
 	}

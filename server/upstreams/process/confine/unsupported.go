@@ -14,3 +14,6 @@ func detect() Support {
 }
 
 func (*Sandbox) launch(*exec.Cmd, *Policy) error { return errors.ErrUnsupported }
+
+// SecretFiles returns no files, because no program has rules on this platform.
+func (*Protected) SecretFiles() SecretFiles { return SecretFiles{} }

@@ -131,9 +131,9 @@ func TestAStagedReplacementOfASecretIsDetected(t *testing.T) {
 	must(t, os.WriteFile(key+".new", nil, 0o600))
 	for _, suffix := range []string{".new", ".staged"} {
 		must(t, os.Rename(key+suffix, key))
-		p.expect(p.ExposesSecret(), "read", key)
+		p.expect(p.Exposes(tr.protected.SecretFiles()), "read", key)
 	}
-	if !p.ExposesSecret() {
+	if !p.Exposes(tr.protected.SecretFiles()) {
 		t.Error("the staged key was not detected")
 	}
 }

@@ -1,0 +1,22 @@
+package confine
+
+// An inode identifies a file. Landlock rules apply to inodes, so a rule for a hard link or a bind
+// mount would also cover the original.
+type inode struct {
+	major, minor uint32
+	number       uint64
+}
+
+// SecretFiles identifies the files to which the secret paths lead at one time, and the directories above them.
+type SecretFiles struct{ inodes []inode }
+
+// Exposes reports whether the program can read one of files. Rules apply to inodes, so a rename or a changed
+// link can cause that. Only a new process loses the access.
+func (s *Sandbox) Exposes(files SecretFiles) bool {
+	for _, id := range files.inodes {
+		if s.readable[id] {
+			return true
+		}
+	}
+	return false
+}
