@@ -237,7 +237,7 @@ chart: $(call on_linux,iproute2) ## render the Helm chart, and check its objects
 jepsen-smoke: ## inject a few faults once each and verify that each took effect; root enables more faults
 	rm -rf bin/jepsen-smoke
 	$(JEPSEN) selftest --hold 3s --quiet 2s --out bin/jepsen-smoke $(if $(JEPSEN_ROOT),--archive $(JEPSEN_ROOT),--network proxies) \
-	  --faults kill-leader,isolate-leader-one-way,split,pause,upstream-garbage,transfer,disk-full,power-loss-all,clock-jump
+	  --faults kill-leader,isolate-leader-one-way,split,pause,upstream-garbage,transfer,disk-full,fill-home,leak-threads,power-loss-all,clock-jump
 
 .PHONY: vet
 vet: ## run go vet on all code with and without failpoints, and check that go fix would change nothing

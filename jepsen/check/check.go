@@ -33,6 +33,7 @@ func Claims() []Claim {
 		{"child", "One process of a stdio server at a time is given calls: when another has been given one, those before it never are again."},
 		{"files-kept", "A call to a stdio server that succeeds sees everything that the user's earlier calls have written."},
 		{"files-own", "A call to a stdio server never sees what another user has written."},
+		{"bystander", "A stdio server that fills its home or leaks threads fails no call of another user: to an HTTP server, to that user's own process, or a first call."},
 		{"call-once", "A tool call reaches the upstream at most once; one that was refused never does."},
 		{"call-answer", "An answer belongs to the call; a call that is not answered has a stated reason, which without faults there is none."},
 		{"grant", "Without faults the access token for an upstream is asked for by one node, for all."},
@@ -87,6 +88,7 @@ func All(run *history.Run, ops []history.Operation, faults []history.Fault) []Fi
 	c.calls()
 	c.children()
 	c.files()
+	c.bystanders()
 	c.grants()
 	c.logins()
 	c.streams()

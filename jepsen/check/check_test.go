@@ -372,7 +372,7 @@ func TestEveryClaimHasAMutant(t *testing.T) {
 	if !cites(findings, "alive") {
 		t.Error("a node that ended by itself is no finding")
 	}
-	if len(Claims()) != 32 {
+	if len(Claims()) != 33 {
 		t.Errorf("%d claims: give each new one a mutant above", len(Claims()))
 	}
 }

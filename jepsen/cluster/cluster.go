@@ -11,6 +11,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -41,6 +42,7 @@ type Config struct {
 	Network  network.Network
 	DiskSize int64             // of each node, in bytes, in memory; 0: a folder
 	Cached   bool              // disks lose what was not synced when the power fails
+	Cgroups  bool              // each node runs in a separate cgroup, whose tasks can be limited
 	Archive  bool              // keep an archive of the log, and backups
 	Settings map[string]string // KEY=VALUE over the configuration of every node
 	Child    []string          // program and arguments of a stdio server that nodes may run, before --node NAME
@@ -186,7 +188,7 @@ log: {level: info, format: text}
 shutdown: {drain: 2s}
 `, n.Name, n.Data(), n.MCP, n.Admin, n.Peer, n.Advertise,
 		filepath.Join(n.dir, "node.crt"), filepath.Join(n.dir, "node.key"), at("ca.crt"),
-		name, l.c.Nodes, join.String(), at("token"), at("keys"), filepath.Join(n.dir, "sandbox"), ChildCommand, child, NotesCommand, l.c.Child[0])
+		name, l.c.Nodes, join.String(), at("token"), at("keys"), n.sandboxDir(), ChildCommand, child, NotesCommand, l.c.Child[0])
 	if l.c.Archive {
 		config += fmt.Sprintf("backup: {destination: {type: local, path: %s}}\npitr: {enabled: true, wal_archive: {segment: 256KiB, flush: 1s}}\n", at("archive"))
 	}
@@ -226,6 +228,9 @@ func (l *Cluster) Node(name string) *Node {
 
 // Token is the administrator's.
 func (l *Cluster) Token() string { return l.token }
+
+// DiskSize returns the size of each node's disk in bytes, or 0 if the disks are directories.
+func (l *Cluster) DiskSize() int64 { return l.c.DiskSize }
 
 // Network is what joins the nodes.
 func (l *Cluster) Network() network.Network { return l.c.Network }
@@ -376,13 +381,11 @@ func failing(checks []adminapi.Check) []adminapi.Check {
 
 // Close ends every node.
 func (l *Cluster) Close() error {
-	var first error
+	var errs []error
 	for _, n := range l.nodes {
 		n.Kill()
 		n.client.Close()
-		if err := n.unmount(); err != nil && first == nil {
-			first = err
-		}
+		errs = append(errs, n.removeCgroup(), n.unmount())
 	}
-	return first
+	return errors.Join(errs...)
 }

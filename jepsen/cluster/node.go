@@ -15,6 +15,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/jepsen/cachefs"
+	"github.com/mcpraft/mcpraft/jepsen/cgroup"
 	"github.com/mcpraft/mcpraft/jepsen/clock"
 	"github.com/mcpraft/mcpraft/jepsen/network"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -32,6 +33,7 @@ type Node struct {
 	clock   *os.File
 	small   bool          // its disk is a file system in memory
 	cache   *cachefs.Disk // nil: its disk keeps everything
+	tasks   *cgroup.Group // nil without Config.Cgroups, and before the first start
 
 	mu       sync.Mutex
 	process  *process
@@ -46,6 +48,10 @@ func (n *Node) Disk() string { return filepath.Join(n.dir, "disk") }
 
 // Data is the data directory.
 func (n *Node) Data() string { return filepath.Join(n.Disk(), "data") }
+
+// sandboxDir returns the directory for the homes of stdio servers. It shares the node's disk, as it
+// does by default, but it is outside the data directory, so that Wipe loses no user's files.
+func (n *Node) sandboxDir() string { return filepath.Join(n.Disk(), "sandbox") }
 
 // Log is the file with the output of all its processes.
 func (n *Node) Log() string { return filepath.Join(n.cluster.c.Dir, "logs", n.Name+".log") }
@@ -73,8 +79,12 @@ func (n *Node) StartTo(failpoints string) error {
 	if failpoints != "" {
 		env = append(env, failpoint.Variable+"="+failpoints)
 	}
+	program, err := n.program()
+	if err != nil {
+		return err
+	}
 	inside := func(start func() error) error { return n.cluster.c.Network.Start(n.Name, start) }
-	p, err := launch(n.Log(), n.dir, env, inside, n.cluster.c.Binary, args...)
+	p, err := launch(n.Log(), n.dir, env, inside, program, args...)
 	if err != nil {
 		return fmt.Errorf("starting %s: %w", n.Name, err)
 	}

@@ -5,6 +5,15 @@ import "time"
 // RollingRestart is the name of the fault that stops and starts each node gracefully.
 const RollingRestart = "rolling-restart"
 
+// Names of the tenant faults, in which one user's stdio server uses up a resource of its node.
+const (
+	FillHome    = "fill-home"
+	LeakThreads = "leak-threads"
+)
+
+// IsTenantFault reports whether name is FillHome or LeakThreads.
+func IsTenantFault(name string) bool { return name == FillHome || name == LeakThreads }
+
 // A Fault is something that the nemesis did.
 type Fault struct {
 	Name   string `json:"name"`

@@ -91,6 +91,13 @@ const (
 	Tasks     = "tasks"
 )
 
+// Workloads that run only during a tenant fault, at the node of that fault.
+const (
+	HTTPBystander  = "bystander-http"  // calls the HTTP upstream
+	StdioBystander = "bystander-stdio" // calls its own process of the same stdio upstream
+	NewBystander   = "bystander-new"   // makes the first call of a new user to that upstream
+)
+
 // Configurations between which the apply workload alternates.
 const (
 	ConfigA = "A"

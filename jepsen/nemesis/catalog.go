@@ -46,6 +46,9 @@ func All() []Fault {
 		{"slow-follower", "half a second more for each fsync of one follower", needCache, (*Nemesis).slowFollower},
 		{"fsync-error", "every fsync of one node fails", needStrace, (*Nemesis).failSync},
 
+		{history.FillHome, "one user's stdio server fills the disk of its node", needSmall, (*Nemesis).fillHome},
+		{history.LeakThreads, "one user's stdio server leaks threads while its node has a limit on tasks", needCgroup, (*Nemesis).leakThreads},
+
 		{"clock-jump", "wall clocks of some nodes set ahead or back, seconds to a day", needClock, (*Nemesis).jump},
 		{"clock-drift", "the wall clock of one node a tenth too fast or slow", needClock, (*Nemesis).drift},
 		{"clock-strobe", "the wall clock of one node to and fro ten times a second", needClock, (*Nemesis).strobe},

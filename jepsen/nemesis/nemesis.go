@@ -42,6 +42,7 @@ const (
 	needStrace                   // strace, and the right to attach it
 	needCache                    // disks that lose what was not synced
 	needPoints                   // a binary with failpoints
+	needCgroup                   // a cgroup for each node
 )
 
 // An active fault goes on until it is ended.
@@ -74,6 +75,10 @@ type Nemesis struct {
 	paired   bool            // the current batch has two faults
 	Hold     time.Duration   // mean length of a fault
 	Quiet    time.Duration   // mean length of the quiet after one
+
+	// The tenant faults create their users with Clients, and record the calls in BystanderLog.
+	Clients      *workload.Setup
+	BystanderLog *history.Writer
 }
 
 // New prepares a nemesis. say tells people what happens.
@@ -86,7 +91,7 @@ func New(ctx context.Context, l *cluster.Cluster, u *workload.Upstream, clock *h
 
 // Means is what a machine allows.
 type Means struct {
-	Packets, Small, Clock, Strace, Cache, Points bool
+	Packets, Small, Clock, Strace, Cache, Points, Cgroup bool
 }
 
 // Possible is the faults of names (all: every one) that can be done with m, and
@@ -122,6 +127,7 @@ func (m Means) lack(n need) string {
 		{needClock, m.Clock, "needs a binary with a clock that can be shifted (--shift-clocks)"},
 		{needStrace, m.Strace, "needs strace and the right to attach it"},
 		{needPoints, m.Points, "needs a binary with failpoints (--failpoints)"},
+		{needCgroup, m.Cgroup, "needs a cgroup with the pids controller (root)"},
 		{needCache, m.Cache, "needs disks that lose what was not synced (root, /dev/fuse, --fuse); the simulation does it to whole clusters"},
 	} {
 		if n&one.need != 0 && !one.have {
@@ -162,8 +168,11 @@ func (n *Nemesis) Run(ctx context.Context, faults []Fault, pairs bool) {
 }
 
 // alone reports whether f cannot be one of two at a time: a rolling restart waits
-// until the cluster is whole after each node.
-func alone(f Fault) bool { return f.Name == history.RollingRestart }
+// until the cluster is whole after each node, and a second fault would excuse the
+// failed calls that a tenant fault looks for.
+func alone(f Fault) bool {
+	return f.Name == history.RollingRestart || history.IsTenantFault(f.Name)
+}
 
 // Do does the faults of a batch, one shortly after the other, ends them in any
 // order, waits until the cluster is whole, and writes down what happened. It reports whether

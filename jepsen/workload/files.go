@@ -10,16 +10,20 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
-	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/storage/durable"
 	"github.com/mcpraft/mcpraft/jepsen/cluster"
 	"github.com/mcpraft/mcpraft/jepsen/history"
+	"github.com/mcpraft/mcpraft/jepsen/leak"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 const notesAlias = "notes"
+
+// NotesFile is the file of the notes server, in its working directory.
+const NotesFile = "notes.txt"
 
 // RegisterNotes registers the stdio server of the files workload, with the default settings.
 func RegisterNotes(ctx context.Context, l *cluster.Cluster) error {
@@ -42,9 +46,8 @@ func (c *Client) files(_ context.Context, in session) (reusable bool) {
 }
 
 // ServeNotes is a stdio server that adds the key of each call to a file in its working directory. It responds with
-// all keys in that file.
+// all keys in that file. On request, it leaks files or threads instead.
 func ServeNotes(in io.Reader, out io.Writer) error {
-	const file = "notes.txt"
 	lines := bufio.NewScanner(in)
 	for lines.Scan() {
 		var m incoming
@@ -56,14 +59,11 @@ func ServeNotes(in io.Reader, out io.Writer) error {
 		}
 		response := m.formality()
 		if response == "" {
-			stored, err := os.ReadFile(file)
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			text, err := runNotesTool(m.Params.Arguments)
+			if err != nil {
 				return err
 			}
-			m.Params.Arguments.Key = strings.Join(slices.Concat(strings.Fields(string(stored)), []string{m.Params.Arguments.Key}), " ")
-			if err := durable.Replace(file, []byte(m.Params.Arguments.Key), durable.Options{}); err != nil {
-				return err
-			}
+			m.Params.Arguments.Key = text
 			response = m.marked()
 		}
 		if _, err := fmt.Fprintln(out, response); err != nil {
@@ -71,4 +71,28 @@ func ServeNotes(in io.Reader, out io.Writer) error {
 		}
 	}
 	return lines.Err()
+}
+
+// runNotesTool returns the text of a call's result. A leak continues until the process exits.
+func runNotesTool(a arguments) (string, error) {
+	switch {
+	case a.LeakBytes > 0:
+		go leak.Files(a.LeakBytes)
+	case a.LeakThreads > 0:
+		go leak.Threads(a.LeakThreads)
+	default:
+		return addNote(a.Key)
+	}
+	return strconv.Itoa(os.Getpid()), nil
+}
+
+// addNote appends a note to NotesFile, and returns all notes.
+func addNote(note string) (string, error) {
+	stored, err := os.ReadFile(NotesFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	notes := append(strings.Fields(string(stored)), note)
+	text := strings.Join(notes, " ")
+	return text, durable.Replace(NotesFile, []byte(text), durable.Options{})
 }

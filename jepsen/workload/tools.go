@@ -47,12 +47,16 @@ type arguments struct {
 	Key   string        `json:"key"`
 	Steps int           `json:"steps,omitempty"`
 	Delay time.Duration `json:"delay,omitempty"`
+
+	// These fields make the notes server start a leak, and respond with its process ID.
+	LeakBytes   int64 `json:"leak_bytes,omitempty"`
+	LeakThreads int64 `json:"leak_threads,omitempty"`
 }
 
 func toolCall(a arguments) string {
 	args, err := json.Marshal(a)
 	if err != nil {
-		panic(err) // of two numbers and a text
+		panic(err) // of numbers and a text
 	}
 	return request(7, "tools/call", `{"name":"mark","arguments":`+string(args)+`,"_meta":{"progressToken":"p"}}`)
 }
@@ -76,7 +80,7 @@ func (c *Client) stream(in session) {
 	o := c.begin(c.node(), history.Stream, c.value())
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	p := packet{method: http.MethodPost, node: o.Node, session: in.id, token: c.token, body: toolCall(arguments{o.Key, streamSteps, streamDelay})}
+	p := packet{method: http.MethodPost, node: o.Node, session: in.id, token: c.token, body: toolCall(arguments{Key: o.Key, Steps: streamSteps, Delay: streamDelay})}
 	last := ""
 	answered, err := c.follow(ctx, p, &o, &last)
 	for !answered && last != "" && o.Hops < maxHops {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/jepsen/cachefs"
+	"github.com/mcpraft/mcpraft/jepsen/cgroup"
 	"github.com/mcpraft/mcpraft/jepsen/check"
 	"github.com/mcpraft/mcpraft/jepsen/clock"
 	"github.com/mcpraft/mcpraft/jepsen/cluster"
@@ -28,17 +29,18 @@ import (
 // A run is one cluster's life.
 type run struct {
 	options
-	record   history.Run
-	clock    *history.Clock
-	store    *history.Store
-	network  network.Network
-	cluster  *cluster.Cluster
-	upstream *workload.Upstream
-	log      *history.Writer
-	clients  []*workload.Client
-	binary   string
-	left     []string
-	sayMu    sync.Mutex
+	record     history.Run
+	clock      *history.Clock
+	store      *history.Store
+	network    network.Network
+	cluster    *cluster.Cluster
+	upstream   *workload.Upstream
+	log        *history.Writer
+	bystanders *history.Writer
+	clients    []*workload.Client
+	binary     string
+	left       []string
+	sayMu      sync.Mutex
 }
 
 // endLimit bounds each half of what comes after the load, which grows with it: the
@@ -109,6 +111,7 @@ func (r *run) prepare(ctx context.Context) ([]nemesis.Fault, error) {
 	}
 	_, noStrace := exec.LookPath("strace")
 	means := nemesis.Means{Packets: r.network.Packets(), Small: r.disk > 0, Clock: r.shiftClocks, Strace: noStrace == nil && os.Geteuid() == 0, Cache: r.fuse, Points: r.failpoints}
+	means.Cgroup = cgroup.Usable() == nil
 	faults, left, err := nemesis.Possible(r.faults, means)
 	if err != nil {
 		return nil, err
@@ -120,7 +123,8 @@ func (r *run) prepare(ctx context.Context) ([]nemesis.Fault, error) {
 	}
 	r.cluster, err = cluster.New(cluster.Config{
 		Nodes: r.nodes, Dir: filepath.Join(r.out, "cluster"), Binary: r.binary, Network: r.network, DiskSize: r.disk, Cached: r.fuse, Archive: r.archive, Settings: r.settings,
-		Child: []string{self, "child", "--file", filepath.Join(r.out, "clients", "child.jsonl"), "--start", strconv.FormatInt(r.clock.Start().UnixNano(), 10)},
+		Cgroups: includes(faults, history.LeakThreads),
+		Child:   []string{self, "child", "--file", filepath.Join(r.out, "clients", "child.jsonl"), "--start", strconv.FormatInt(r.clock.Start().UnixNano(), 10)},
 	})
 	if err != nil {
 		return nil, err
@@ -139,7 +143,16 @@ func (r *run) prepare(ctx context.Context) ([]nemesis.Fault, error) {
 	if r.upstream, err = workload.NewUpstream(l, r.clock, r.store); err != nil {
 		return nil, err
 	}
+	if includes(faults, history.FillHome) || includes(faults, history.LeakThreads) {
+		if err := workload.RegisterTenants(whole, r.cluster); err != nil {
+			return nil, err
+		}
+	}
 	return faults, r.register(whole)
+}
+
+func includes(faults []nemesis.Fault, name string) bool {
+	return slices.ContainsFunc(faults, func(f nemesis.Fault) bool { return f.Name == name })
 }
 
 // register tells the cluster of the servers that the workloads need.
@@ -221,15 +234,24 @@ const selfTests = 3
 
 // work lets clients and the nemesis work, then reads everything from every node.
 func (r *run) work(ctx context.Context, faults []nemesis.Fault) error {
-	if err := r.hire(ctx); err != nil {
+	setup := &workload.Setup{
+		Cluster: r.cluster, Clock: r.clock, Store: r.store, Seed: r.seed, Upstream: r.upstream, Fenced: workload.NewFenced(), Pause: r.pause,
+	}
+	if err := r.hire(ctx, setup); err != nil {
 		return err
 	}
 	var err error
 	if r.log, err = r.store.Faults(); err != nil {
 		return err
 	}
+	if r.bystanders, err = r.store.Client("bystanders"); err != nil {
+		return err
+	}
 	n := nemesis.New(ctx, r.cluster, r.upstream, r.clock, r.log, r.seed, r.say)
-	n.Hold, n.Quiet = r.hold, r.quiet
+	n.Hold = r.hold
+	n.Quiet = r.quiet
+	n.Clients = setup
+	n.BystanderLog = r.bystanders
 	began := r.clock.Now()
 	load, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -285,10 +307,7 @@ func (r *run) watchLeaders(ctx context.Context) {
 }
 
 // hire makes the clients, in turn of each workload.
-func (r *run) hire(ctx context.Context) error {
-	setup := &workload.Setup{
-		Cluster: r.cluster, Clock: r.clock, Store: r.store, Seed: r.seed, Upstream: r.upstream, Fenced: workload.NewFenced(), Pause: r.pause,
-	}
+func (r *run) hire(ctx context.Context, setup *workload.Setup) error {
 	for i := range r.count {
 		c, err := workload.New(ctx, setup, r.workloads[i%len(r.workloads)], i+1)
 		if err != nil {
@@ -369,6 +388,9 @@ func (r *run) close() error {
 	}
 	if r.log != nil {
 		errs = append(errs, r.log.Close())
+	}
+	if r.bystanders != nil {
+		errs = append(errs, r.bystanders.Close())
 	}
 	if r.network != nil {
 		errs = append(errs, r.network.Close())
