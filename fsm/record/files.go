@@ -102,7 +102,8 @@ func FilesOwner(slot string) string {
 	return ""
 }
 
-// Files binds processes to the node that has their files. Shared files bind all processes of the upstream.
+// Files binds processes to the node that has their files. Shared files bind all processes of the upstream whose
+// users have no home on another node.
 type Files struct {
 	ID    FilesID `cbor:"1,keyasint"`
 	Node  string  `cbor:"2,keyasint,omitempty"` // "" if the files were discarded

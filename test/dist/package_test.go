@@ -98,7 +98,7 @@ func TestTheDebFromInstallToPurge(t *testing.T) {
 		printf '#!/usr/bin/env node\nimport "/srv/node_modules/@modelcontextprotocol/server-everything/dist/index.js"\n' >run.mjs
 		tar czf /srv/everything.tgz -C /tmp package; mcpraft upstreams add everything --command everything`) // the official server, without a registry
 	m.says("mcpraft tools call everything__get-sum a=2 b=3", "is 5")
-	m.must("test -d /var/lib/mcpraft/sandbox/cache/everything/npm_config_cache/_npx")
+	m.must("ls -d /var/lib/mcpraft/sandbox/files/everything/*.cache/npm_config_cache/_npx")
 	m.checkSandbox()
 
 	m.upgrade(aptInstall, deb)

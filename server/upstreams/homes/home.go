@@ -3,10 +3,10 @@ package homes
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -22,37 +22,6 @@ import (
 // restTime is how long after a request a change to a file can still be its result.
 const restTime = time.Minute
 
-// Prepare gives c a temporary home, unless it must retain its own, and the package caches of the upstream alias.
-// As in a package, ${HOME} refers to the home. It reports whether c names its own home.
-func Prepare(c *process.Command, alias string) (keepsHome bool) {
-	if c.Template == nil {
-		c.Args, c.Env = markHome(c.Args), markHome(c.Env)
-	}
-	var home string
-	for _, variable := range variables(c) {
-		if value, ok := strings.CutPrefix(variable, "HOME="); ok {
-			home = value
-		}
-	}
-	p := &c.Sandbox
-	keepsHome = filepath.IsAbs(home) && (p.Level != confine.Strict || within(home, p.Write...))
-	if p.Level == confine.Shield || p.Level == confine.Strict {
-		keepsHome = keepsHome && !p.Protected.Hides(home)
-		if !keepsHome || !c.SharedDisk {
-			p.Private = &confine.PrivateDirs{Cache: alias, ReplaceHome: !keepsHome}
-		}
-	}
-	return keepsHome
-}
-
-func markHome(list []string) []string {
-	list = slices.Clone(list)
-	for i := range list {
-		list[i] = strings.ReplaceAll(list[i], "${HOME}", confine.HomeMarker)
-	}
-	return list
-}
-
 // A Home follows the files of one process. Its methods do nothing if it is nil.
 type Home struct {
 	store     *Store
@@ -60,73 +29,141 @@ type Home struct {
 	id        record.FilesID
 	dir       string         // "" if the process has no lasting home
 	firstUsed record.LogTime // of dir
-	keys      []key          // of the shared files, and of its user's
-	protected confine.Protected
+	cache     string         // "" if the process has no lasting package cache
+	cold      bool           // the cache was empty at the start
+	keeps     bool           // the upstream keeps its files
+	own       key            // of the binding of the owner's home; its owner is "" if there can be none
+	early     bool           // paths bind the upstream before the server has changed them
 
+	ready     atomic.Bool // the process has completed its handshake
 	abandoned atomic.Bool // the files were moved or discarded
 	kill      atomic.Pointer[func()]
 
-	checking lock // guards the remaining fields
-	paths    []*namedPath
-	packages packageDirs
-	found    record.Files // paths that the shared binding must have
-	requests int          // including the start
-	lastEnd  time.Time
+	checking  lock // guards the remaining fields
+	paths     []*namedPath
+	found     record.Files // paths that the shared binding must have
+	needsNode bool         // the shared binding must exist, even without paths
+	requests  int          // including the start
+	lastEnd   time.Time
+	closed    bool
 }
 
-// Open prepares c for the process in a slot of u, which keeps its files. owner is nil for a process with a temporary
-// home. Open counts as a Begin, so call End when the process has started.
-func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner *record.FilesID, c *process.Command) (*Home, error) {
-	h := &Home{store: s, slot: slot, id: record.FilesID{Alias: u.Alias}, protected: c.Sandbox.Protected, checking: make(lock, 1), requests: 1}
-	h.found, h.keys = record.Files{ID: h.id, Node: s.c.Self}, []key{{u.Alias, record.SharedFiles}}
-	h.paths = namedPaths(c, Prepare(c, u.Alias))
-	if owner != nil && !owner.Shared() {
-		h.id, h.keys = *owner, append(h.keys, key{u.Alias, owner.Owner()})
+// Open prepares c for the process of owner in a slot of u, and binds the upstream if c requires that. It returns nil
+// if no directory outlasts the process. Open counts as a Begin, so call End when the process has started.
+func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner record.FilesID, c *process.Command) (*Home, error) {
+	places := Prepare(c, u)
+	private := c.Sandbox.Private
+	h := &Home{
+		store:    s,
+		slot:     slot,
+		id:       owner,
+		keeps:    u.Files == record.FilesKeep,
+		checking: make(lock, 1),
+		paths:    places.named,
+		found:    record.Files{ID: record.FilesID{Alias: u.Alias}, Node: s.c.Self},
+		requests: 1,
 	}
-	if p := c.Sandbox.Private; p != nil && p.ReplaceHome && owner != nil {
-		h.dir = s.path(h.id)
-		p.Home = h.dir
+	if !h.keeps && private == nil {
+		return nil, nil
 	}
-	for _, p := range h.paths {
-		if p.changed(&h.protected, idle); p.isDirectoryArgument() {
-			h.found.Paths = append(h.found.Paths, p.path)
+	servesUser := u.SessionMode == record.ModePerPrincipal && owner.User != record.Catalog
+	if h.keeps && (u.SharesProcess() || servesUser) {
+		h.own = keyOf(owner)
+		if private != nil && private.ReplaceHome {
+			h.dir = s.path(owner)
 		}
 	}
+	if private != nil {
+		h.cache = s.path(owner) + cacheSuffix
+	}
+	if err := h.planPaths(ctx); err != nil {
+		return nil, err
+	}
+	if err := h.register(ctx, u, c); err != nil {
+		return nil, err
+	}
+	if private != nil {
+		private.Home = h.dir
+		private.Cache = h.cache
+	}
+	if err := h.bindShared(ctx); err != nil {
+		h.Close(ctx)
+		return nil, err
+	}
+	return h, nil
+}
+
+// planPaths selects the paths that bind the upstream before the start.
+func (h *Home) planPaths(ctx context.Context) (err error) {
+	if len(h.paths) == 0 {
+		return nil
+	}
+	h.early, err = h.store.bindsEarly(ctx, h.id.Alias)
+	if err != nil {
+		return err
+	}
+	h.paths = slices.DeleteFunc(h.paths, func(p *namedPath) bool {
+		p.changed(idle)
+		isDirectory := p.isDirectory()
+		if isDirectory && (h.early || p.argument) {
+			h.found.Paths = append(h.found.Paths, p.path)
+		}
+		if h.early && p.isAwaited() {
+			h.needsNode = true
+		}
+		return isDirectory && p.argument
+	})
+	return nil
+}
+
+// register checks that this node has the files of the process, creates its directories, and adds h to the store.
+func (h *Home) register(ctx context.Context, u *record.Upstream, c *process.Command) error {
+	s := h.store
 	s.disk.acquire()
 	defer s.disk.release()
 	for _, id := range slices.Compact([]record.FilesID{h.found.ID, h.id}) {
 		if err := s.settle(ctx, id); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if err := h.verify(); err != nil {
-		return nil, err
+		return err
 	}
-	if own, _ := s.binding(h.keys[len(h.keys)-1]); own.Home && owner != nil && h.dir == "" { // verify has read it
-		return nil, fault.New(fault.Unsupported, "upstream %q has files in a private home, but its command now sets HOME or has no sandbox", u.Alias).
+	own, err := s.binding(h.own)
+	if err != nil {
+		return err
+	}
+	if own.Home && h.dir == "" {
+		return fault.New(fault.Unsupported, "upstream %q has files in a private home, but its command now sets HOME or has no sandbox", u.Alias).
 			WithHint("undo that change, or copy the files and discard the homes; to list them, run: mcpraft upstreams files %s", u.Alias)
 	}
 	if path := s.missing(s.Shared(u.Alias), c); path != "" {
-		return nil, s.missingError(h.found.ID, path)
+		return s.missingError(h.found.ID, path)
 	}
 	if err := h.create(ctx, u); err != nil {
-		return nil, err
+		return err
 	}
-	s.open[h] = true
-	return h, nil
+	if h.cache != "" {
+		if err := h.openCache(u); err != nil {
+			return err
+		}
+	}
+	s.add(h)
+	return nil
 }
 
-// create creates the home and its marker, unless they exist.
+// create creates the home, and the marker of the home and the cache, unless they exist.
 func (h *Home) create(ctx context.Context, u *record.Upstream) error {
-	if h.dir == "" {
+	if h.cache == "" {
 		return nil
 	}
+	home := h.store.path(h.id)
 	view, _, err := h.store.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
 	defer view.Close()
-	m, err := readMarker(h.dir)
+	m, err := readMarker(home)
 	if err != nil {
 		return err
 	}
@@ -134,9 +171,18 @@ func (h *Home) create(ctx context.Context, u *record.Upstream) error {
 	if err != nil {
 		return err
 	}
-	if inherited && hasFiles(h.dir) {
+	if inherited && hasFiles(home) {
+		if h.dir == "" { // the marker must go on naming the earlier holder
+			h.cache = ""
+			return nil
+		}
 		return fault.New(fault.Unavailable, "upstream %q: the files on node %s belong to an earlier holder of this user's ID", u.Alias, h.store.c.Self).
 			WithHint("an administrator can run: mcpraft upstreams files %s --user USER, with --discard, or with --to %s to pass them on", u.Alias, h.store.c.Self)
+	}
+	if inherited {
+		if err := confine.RemoveAll(h.cache); err != nil {
+			return err
+		}
 	}
 	if m.Version == 0 || inherited {
 		m.User = h.id.User
@@ -145,9 +191,12 @@ func (h *Home) create(ctx context.Context, u *record.Upstream) error {
 		if !h.id.Shared() && view.Meta().ClusterVersion >= fsm.HoldersSince {
 			m.FirstUsed = m.Created
 		}
-		if err := m.write(h.dir); err != nil {
+		if err := m.write(home); err != nil {
 			return err
 		}
+	}
+	if h.dir == "" {
+		return nil
 	}
 	h.firstUsed = m.FirstUsed
 	if h.id.Shared() && !exists(h.dir) && !usesCommandHome(view, u.Command) {
@@ -194,19 +243,32 @@ func (h *Home) abandon() {
 	}
 }
 
-// verify returns an error unless this node has the files of the process.
+// verify returns an error unless this node has the files of the process. A home on this node serves its user even if
+// the shared files are on another node.
 func (h *Home) verify() error {
-	for _, k := range h.keys {
-		f, err := h.store.binding(k)
-		switch _, former := f.FormerOn(h.store.c.Self); {
-		case err != nil:
-			return err
-		case former, h.abandoned.Load(), f.Node != "" && f.Node != h.store.c.Self:
-			return ErrElsewhere
-		case f.Home && f.ID == h.id && h.dir != "" && !exists(h.dir):
-			h.abandon() // its sandbox would deny a restored directory
-			return h.store.missingError(h.id, h.dir)
-		}
+	if h.abandoned.Load() {
+		return ErrElsewhere
+	}
+	if !h.keeps {
+		return nil
+	}
+	self := h.store.c.Self
+	shared, err := h.store.binding(keyOf(h.found.ID))
+	if err != nil {
+		return err
+	}
+	own, err := h.store.binding(h.own)
+	if err != nil {
+		return err
+	}
+	_, sharedLeft := shared.FormerOn(self)
+	_, ownLeft := own.FormerOn(self)
+	if sharedLeft || ownLeft || cmp.Or(own.Node, shared.Node, self) != self {
+		return ErrElsewhere
+	}
+	if own.Home && h.dir != "" && !exists(h.dir) {
+		h.abandon() // its sandbox would deny a restored directory
+		return h.store.missingError(h.id, h.dir)
 	}
 	return nil
 }
@@ -235,8 +297,13 @@ func (h *Home) End(ctx context.Context) error {
 	}
 	h.checking.acquire()
 	defer h.checking.release()
-	defer func() { h.requests, h.lastEnd = h.requests-1, time.Now() }()
-	return cmp.Or(h.check(ctx), h.packages.check(confine.CacheDir(h.store.c.Dir, h.id.Alias)))
+	err := h.check(ctx)
+	h.requests--
+	h.lastEnd = time.Now()
+	if err == nil && !h.ready.Load() {
+		return h.markReady(ctx)
+	}
+	return err
 }
 
 // Check binds the process to this node if it has files. After an error, its latest changes may never be served.
@@ -251,25 +318,43 @@ func (h *Home) check(ctx context.Context) error {
 		return err
 	}
 	h.examinePaths()
-	own, err := h.store.binding(h.keys[len(h.keys)-1])
+	own, err := h.store.binding(h.own)
 	if err != nil {
 		return err
 	}
 	isNew := h.dir != "" && !own.Home && hasFiles(h.dir)
-	// The user must not end up on another node than a shared file that the server creates later.
-	together := isNew && slices.ContainsFunc(h.paths, (*namedPath).isAwaited)
-	shared := h.store.Shared(h.id.Alias)
-	lacks := func(path string) bool { return !slices.Contains(shared.Paths, path) }
-	needsNode := together && shared.Node == ""
-	firstWrite := h.found.Written && !shared.Written
-	newPath := len(shared.Paths) < record.MaxFilePaths && slices.ContainsFunc(h.found.Paths, lacks)
-	if needsNode || firstWrite || newPath {
-		if err := h.store.bindPaths(ctx, h.found); err != nil {
-			return err
-		}
+	// The user must not end up on another node than a shared file that the server changes later.
+	if isNew && h.early && slices.ContainsFunc(h.paths, (*namedPath).isDataFile) {
+		h.needsNode = true
+	}
+	if err := h.bindShared(ctx); err != nil {
+		return err
 	}
 	if isNew {
-		_, err = h.store.propose(ctx, &fsm.BindFiles{Files: record.Files{ID: h.id, Node: h.store.c.Self, Home: true, FirstUsed: h.firstUsed}})
+		_, err = h.store.propose(ctx, h.id, &fsm.BindFiles{Files: record.Files{ID: h.id, Node: h.store.c.Self, Home: true, FirstUsed: h.firstUsed}})
+	}
+	return err
+}
+
+// bindShared binds the upstream to this node, if the process needs more than the shared binding has.
+func (h *Home) bindShared(ctx context.Context) error {
+	if !h.needsNode && len(h.found.Paths) == 0 {
+		return nil
+	}
+	shared := h.store.Shared(h.id.Alias)
+	if shared.Node != "" && shared.Node != h.store.c.Self {
+		return h.verify()
+	}
+	lacks := func(path string) bool { return !slices.Contains(shared.Paths, path) }
+	firstWrite := h.found.Written && !shared.Written
+	newPath := len(shared.Paths) < record.MaxFilePaths && slices.ContainsFunc(h.found.Paths, lacks)
+	if shared.Node != "" && !firstWrite && !newPath {
+		return nil
+	}
+	err := h.store.bindPaths(ctx, h.found)
+	own, _ := h.store.binding(h.own) // on error, it names no node
+	if fault.Of(err) == fault.Conflict && own.Node == h.store.c.Self {
+		return nil // another node was first, and the user stays with the home
 	}
 	return err
 }
@@ -283,13 +368,14 @@ func (h *Home) examinePaths() {
 		a = resting
 	}
 	h.paths = slices.DeleteFunc(h.paths, func(p *namedPath) bool {
-		if slices.Contains(h.found.Paths, p.path) {
-			return true
+		if !p.changed(a) {
+			return false
 		}
-		if p.changed(&h.protected, a) {
-			h.found.Paths, h.found.Written = append(h.found.Paths, p.path), true
+		h.found.Written = true
+		if !slices.Contains(h.found.Paths, p.path) {
+			h.found.Paths = append(h.found.Paths, p.path)
 		}
-		return false
+		return true
 	})
 }
 
@@ -301,40 +387,68 @@ func (h *Home) Close(ctx context.Context) {
 	s := h.store
 	h.checking.acquire()
 	defer h.checking.release()
-	h.requests++
-	err := h.check(ctx)
-	h.paths = nil
-	s.disk.acquire()
-	defer s.disk.release()
-	if !s.open[h] {
+	if h.closed {
 		return
 	}
-	delete(s.open, h)
+	h.closed = true
+	defer s.requestReview(keyOf(h.id))
+
+	s.disk.acquire()
+	var err error
+	if h.cache != "" && !h.abandoned.Load() {
+		err = h.releaseCache()
+	}
+	s.disk.release()
+
+	h.requests++
+	err = errors.Join(err, h.check(ctx))
+	h.paths = nil
+
+	// Until now, CloseSlot had to find h and wait for the binding.
+	s.disk.acquire()
+	defer s.disk.release()
+	s.remove(h)
 	if err == nil {
 		err = s.forgetDeleted(h.found)
 	}
 	if err != nil && !h.abandoned.Load() {
 		s.c.Logger.Warn("cannot bind the files of a stopped process yet", "upstream", h.id.Alias, "error", err)
-		s.requestScan()
+		s.requestReview(keyOf(h.found.ID))
 	}
 }
 
 // CloseSlot closes the homes of a slot whose process has exited. Call it before another node can start that process.
 func (s *Store) CloseSlot(ctx context.Context, alias, slot string) {
 	s.disk.acquire()
-	list := s.homes(func(h *Home) bool { return h.id.Alias == alias && h.slot == slot && h.kill.Load() != nil })
+	list := slices.Clone(s.slots[key{alias, slot}])
 	s.disk.release()
 	for _, h := range list {
-		h.Close(ctx)
+		if h.kill.Load() != nil {
+			h.Close(ctx)
+		}
 	}
 }
 
-// homes returns the open homes that match. s.disk must be held.
-func (s *Store) homes(matches func(*Home) bool) (list []*Home) {
-	for h := range s.open {
-		if matches(h) {
-			list = append(list, h)
-		}
+// add records that the process of h runs. s.disk must be held.
+func (s *Store) add(h *Home) {
+	owner := keyOf(h.id)
+	slot := key{h.id.Alias, h.slot}
+	s.open[owner] = append(s.open[owner], h)
+	s.slots[slot] = append(s.slots[slot], h)
+}
+
+// remove undoes add. It can be called repeatedly. s.disk must be held.
+func (s *Store) remove(h *Home) {
+	s.open.remove(keyOf(h.id), h)
+	s.slots.remove(key{h.id.Alias, h.slot}, h)
+}
+
+// A homeIndex lists homes by a key.
+type homeIndex map[key][]*Home
+
+func (index homeIndex) remove(k key, h *Home) {
+	index[k] = slices.DeleteFunc(index[k], func(other *Home) bool { return other == h })
+	if len(index[k]) == 0 {
+		delete(index, k)
 	}
-	return list
 }

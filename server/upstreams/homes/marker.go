@@ -16,6 +16,8 @@ import (
 const (
 	markerSuffix = ".json"
 	movedSuffix  = ".moved"
+	cacheSuffix  = ".cache"
+	readySuffix  = ".ready"
 )
 
 // Versions of a marker. A node writes the lowest version that has the marker's fields.

@@ -18,30 +18,33 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
-// maxWatched limits the entries that are examined in each directory tree, for each call.
-const maxWatched = 128
+// maxCertificates is the number of entries from which a directory counts as data, whatever they are.
+const maxCertificates = 512
 
 var (
 	// absolutePath matches a path within an argument or a variable, and the host of a URL.
 	absolutePath = regexp.MustCompile(`(?:^|[\s=:,;"'])(/[^\s"',:;&=()?]*)`)
 
 	// notData matches the variables that name programs, caches and temporary files.
-	notData = regexp.MustCompile(`(?i)^(PATH|TMPDIR|(NODE_|PYTHON|CLASS|LD_LIBRARY_)PATH|XDG_RUNTIME_DIR|(NPM_CONFIG|UV|PIP|SSL)_\w+)=`)
+	notData = regexp.MustCompile(`(?i)^(PATH|TMPDIR|(NODE_|PYTHON|CLASS|LD_LIBRARY_)PATH|XDG_RUNTIME_DIR|JAVA_HOME|PYTHONHOME|GOROOT|DOTNET_ROOT|VIRTUAL_ENV|PLAYWRIGHT_BROWSERS_PATH|(NPM_CONFIG|UV|PIP|SSL)_\w+)=`)
 
 	// supplied matches the paths of programs, certificates and secrets, which administrators replace.
 	supplied = regexp.MustCompile(`(?i)\.(pem|crt|cer|key|p12|jks|py|[cm]?js|ts|jar|sh)$|(cert|secret|token|credential|password)[^/]*$|/secrets?/[^/]*$`)
+
+	// settings matches the paths of configuration files.
+	settings = regexp.MustCompile(`(?i)\.(ya?ml|toml|ini|conf|cfg|env|properties)$|(config|settings)[^/]*$`)
 )
 
 // A namedPath is a path outside the home that a command names, and that its program can write.
 type namedPath struct {
 	path     string
 	argument bool // it is in the arguments
-	common   bool // it is a working or home directory, which other programs use too
+	common   bool // it is a working, home or granted directory, which other programs use too
 
-	seen map[string]fs.FileInfo // its files at the last check
+	seen map[string]fs.FileInfo // it and its write-ahead log, at the last check
 }
 
-// namedPaths returns the paths that c names. keepsHome is set if c names its home directory.
+// namedPaths returns the paths that c names. keepsHome is set unless c gets a private home.
 func namedPaths(c *process.Command, keepsHome bool) (list []*namedPath) {
 	add := func(p namedPath) {
 		p.path = filepath.Clean(p.path)
@@ -61,11 +64,17 @@ func namedPaths(c *process.Command, keepsHome bool) (list []*namedPath) {
 		}
 	}
 	for _, variable := range variables(c) {
-		if home := strings.HasPrefix(variable, "HOME="); !notData.MatchString(variable) && (keepsHome || !home) {
-			for _, path := range pathsIn(variable) {
-				add(namedPath{path: path, common: home})
-			}
+		name, _, _ := strings.Cut(variable, "=")
+		replaced := !keepsHome && (name == "HOME" || confine.NamesHomeDir(variable))
+		if replaced || notData.MatchString(variable) && !confine.NamesPackageCache(name) {
+			continue
 		}
+		for _, path := range pathsIn(variable) {
+			add(namedPath{path: path, common: name == "HOME"})
+		}
+	}
+	for _, path := range c.Sandbox.Write {
+		add(namedPath{path: path, common: true})
 	}
 	if c.Dir != "" {
 		add(namedPath{path: c.Dir, common: true})
@@ -118,38 +127,60 @@ func within(path string, dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool { return strings.HasPrefix(path+"/", filepath.Clean(dir)+"/") })
 }
 
-// isDirectoryArgument reports whether the server was given the directory p to work in.
-func (p *namedPath) isDirectoryArgument() bool {
+// isDirectory reports whether p is a directory for the server's data.
+func (p *namedPath) isDirectory() bool {
 	info, err := os.Stat(p.path)
-	return p.argument && err == nil && info.IsDir()
+	return err == nil && info.IsDir() && !holdsOnlyCertificates(p.path)
 }
 
-// isAwaited reports whether p does not exist yet, in a directory that does. The server is likely to create it.
+func holdsOnlyCertificates(path string) bool {
+	dir, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	names, _ := dir.Readdirnames(maxCertificates) // on error, it is empty
+	if len(names) == 0 || len(names) == maxCertificates {
+		return false
+	}
+	return !slices.ContainsFunc(names, func(name string) bool { return !isPEM(filepath.Join(path, name)) })
+}
+
+// isAwaited reports whether the server is likely to create p. Text that shares only the root with the file system,
+// such as /api/v1, is unlikely to be a path.
 func (p *namedPath) isAwaited() bool {
+	if exists(p.path) || filepath.Ext(p.path) == ".sock" {
+		return false
+	}
 	dir := filepath.Dir(p.path)
-	return dir != "/" && exists(dir) && !exists(p.path)
+	for !exists(dir) {
+		dir = filepath.Dir(dir)
+	}
+	return dir != "/"
 }
 
-// files returns the regular files at and below p, and the write-ahead log of an SQLite database.
-func (p *namedPath) files(hidden *confine.Protected) map[string]fs.FileInfo {
+// isDataFile reports whether p is a file that the server is likely to change.
+func (p *namedPath) isDataFile() bool {
+	info, err := os.Stat(p.path)
+	if err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	isProgram := info.Mode()&0o111 != 0
+	return !isProgram && !isSupplied(p.path) && !settings.MatchString(p.path)
+}
+
+// files returns the state of p, and of the write-ahead log of an SQLite database.
+func (p *namedPath) files() map[string]fs.FileInfo {
 	found := make(map[string]fs.FileInfo)
-	queue := []string{p.path, p.path + "-wal"}
-	for i := 0; i < len(queue); i++ {
-		path := queue[i]
-		switch info, err := os.Stat(path); {
+	for _, path := range []string{p.path, p.path + "-wal"} {
+		info, err := os.Stat(path)
+		switch {
 		case err != nil:
 			if before := p.seen[path]; before != nil { // it can be in the middle of a replacement
 				found[path] = before
 			}
-		case info.Mode().IsRegular():
+		case info.Mode().IsRegular(), info.IsDir():
 			found[path] = info
-		case info.IsDir() && !within(path, hidden.Secret...) && !confine.IsVolume(path):
-			entries, _ := os.ReadDir(path) // the server cannot read it either
-			for _, entry := range entries {
-				if len(queue) < maxWatched && !slices.Contains([]string{"__pycache__", "node_modules", ".venv", ".npm"}, entry.Name()) {
-					queue = append(queue, filepath.Join(path, entry.Name()))
-				}
-			}
 		}
 	}
 	return found
@@ -165,9 +196,9 @@ const (
 )
 
 // changed reports whether the server has changed p since the last call. The first call only records the files.
-func (p *namedPath) changed(hidden *confine.Protected, a activity) bool {
+func (p *namedPath) changed(a activity) bool {
 	before := p.seen
-	p.seen = p.files(hidden)
+	p.seen = p.files()
 	if before == nil || p.common && a != busy {
 		return false
 	}
@@ -175,10 +206,8 @@ func (p *namedPath) changed(hidden *confine.Protected, a activity) bool {
 		switch old := before[path]; {
 		case old == nil && path == p.path: // a generated key is data
 			return true
-		case old == nil && a == busy && !isPEM(path): // a server's notes can have any name
-			return true
 		case old != nil && os.SameFile(old, now) && old.Size() == now.Size() && old.ModTime().Equal(now.ModTime()):
-		case supplied.MatchString(path) || isPEM(path):
+		case old != nil && isSupplied(path):
 		case old == nil, a == busy, a == resting && os.SameFile(old, now):
 			return true
 		}
@@ -186,7 +215,16 @@ func (p *namedPath) changed(hidden *confine.Protected, a activity) bool {
 	return false
 }
 
+// isSupplied reports whether path has a program, certificates or a secret, which administrators replace.
+func isSupplied(path string) bool {
+	return supplied.MatchString(path) || isPEM(path) || holdsOnlyCertificates(path)
+}
+
 func isPEM(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() { // reading a pipe would block
+		return false
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return false

@@ -32,7 +32,7 @@ func TestCommandNamesOnlyPathsThatItCanWrite(t *testing.T) {
 		want []string
 	}{
 		"arguments":     {process.Command{Args: []string{"--db=" + dir + "/a.db", "sqlite:///" + dir + "/b.db", dir + "/my notes"}}, []string{dir + "/a.db", dir + "/b.db", dir + "/my notes"}},
-		"variables":     {process.Command{Env: []string{"MEMORY_FILE_PATH=" + dir + "/m", "PATH=" + dir, "UV_CACHE_DIR=" + dir}}, []string{dir + "/m"}},
+		"variables":     {process.Command{Env: []string{"MEMORY_FILE_PATH=" + dir + "/m", "PATH=" + dir, "UV_PYTHON=" + dir, "XDG_CACHE_HOME=" + dir}}, []string{dir + "/m"}},
 		"other text":    {process.Command{Args: []string{"@scope/tmp", "https://example.org/tmp", "/dev/null", "/", confine.HomeMarker + "/tmp"}}, nil},
 		"a volume":      {process.Command{Args: []string{dir + "/volume", dir + "/volume/key"}}, nil},
 		"strict":        {process.Command{Args: []string{dir + "/a", dir + "/b"}, Sandbox: confine.Policy{Level: confine.Strict, Write: []string{dir + "/b"}}}, []string{dir + "/b"}},
@@ -77,20 +77,10 @@ func TestOnlyTheServersChangesCount(t *testing.T) {
 	} {
 		p := &namedPath{path: filepath.Join(t.TempDir(), test.file)}
 		test.before(p.path)
-		p.changed(new(confine.Protected), idle)
+		p.changed(idle)
 		test.change(p.path)
-		if got := p.changed(new(confine.Protected), test.during); got != test.want {
+		if got := p.changed(test.during); got != test.want {
 			t.Errorf("%s: changed = %v", test.name, got)
-		}
-	}
-}
-
-func TestAFileThatACallCreatesBindsWhateverItsName(t *testing.T) {
-	for _, name := range []string{"main.py", "tokenizer-notes.md"} {
-		p := &namedPath{path: t.TempDir()}
-		p.changed(new(confine.Protected), idle)
-		if write(t, filepath.Join(p.path, name), "text"); !p.changed(new(confine.Protected), busy) {
-			t.Errorf("%s binds nothing", name)
 		}
 	}
 }

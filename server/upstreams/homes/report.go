@@ -1,8 +1,10 @@
 package homes
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"time"
@@ -62,7 +64,7 @@ func (s *Store) Query(ctx context.Context, node string, q Query) (Report, error)
 
 func (s *Store) report(ctx context.Context, q Query) (r Report, err error) {
 	if q.MinIndex != 0 {
-		err = s.catchUp(ctx, q.MinIndex)
+		err = s.catchUp(ctx, q.MinIndex, key{q.Alias, record.SharedFiles})
 	}
 	if err == nil && q.Scan {
 		_ = s.scan(ctx) // Run tries again, and reports errors
@@ -93,8 +95,10 @@ func (s *Store) report(ctx context.Context, q Query) (r Report, err error) {
 	}
 	if q.Unused {
 		s.mu.Lock()
-		r.Unused = slices.DeleteFunc(slices.Clone(s.unused), func(f record.Files) bool { return f.ID.Alias != q.Alias })
+		r.Unused = slices.Collect(maps.Values(s.unused))
 		s.mu.Unlock()
+		r.Unused = slices.DeleteFunc(r.Unused, func(f record.Files) bool { return f.ID.Alias != q.Alias })
+		slices.SortFunc(r.Unused, func(a, b record.Files) int { return cmp.Compare(a.ID.Owner(), b.ID.Owner()) })
 		r.Unused = r.Unused[:min(len(r.Unused), maxReported)]
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
@@ -140,6 +144,9 @@ func (s *Store) accept(ctx context.Context, f *record.Files) error {
 	if f.Home {
 		needed = append([]string{home}, needed...)
 	}
+	if f.Home && keepsCache(home) {
+		needed = append(needed, home+cacheSuffix)
+	}
 	if i := slices.IndexFunc(needed, func(path string) bool { return !exists(path) }); i >= 0 {
 		return fault.New(fault.Precondition, "cannot move the files of upstream %s: node %s has no %s", f.ID.Alias, s.c.Self, needed[i]).
 			WithHint("copy the files there first; to see their paths, run: mcpraft upstreams files %s", f.ID.Alias)
@@ -155,12 +162,15 @@ func (s *Store) accept(ctx context.Context, f *record.Files) error {
 	return m.write(home)
 }
 
-// measure returns the size of a home, and of the paths in its marker.
+// measure returns the size of a home, of its cache if that is kept, and of the paths in its marker.
 func measure(ctx context.Context, home string) (size Size, err error) {
 	m, err := readMarker(home)
 	size.Paths = m.Paths
+	if keepsCache(home) {
+		size.Paths = append(size.Paths, home+cacheSuffix)
+	}
 	roots := []string{home}
-	for _, path := range m.Paths {
+	for _, path := range size.Paths {
 		roots = append(roots, path, path+"-wal")
 	}
 	for _, root := range roots {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,59 +23,177 @@ const (
 	scanPause   = time.Second // between two scans
 	scanTimeout = time.Minute
 
-	// cacheGrace protects the cache of an upstream that is being added.
-	cacheGrace = time.Hour
+	// scanInterval is the longest time between two scans of all files, which expire caches.
+	scanInterval = 6 * time.Hour
 )
 
 // Run compares this node's directories with the bindings after each change, until ctx is done.
 func (s *Store) Run(ctx context.Context) error {
-	for retry := (wait.Backoff{Min: scanPause, Max: scanTimeout}); ; {
+	retry := wait.Backoff{Min: scanPause, Max: scanTimeout}
+	interval := time.NewTicker(scanInterval)
+	defer interval.Stop()
+	for {
 		pause := scanPause
-		if err := s.scan(ctx); err == nil {
+		err := s.reviewRequested(ctx)
+		if err == nil {
 			retry.Reset()
 		} else if ctx.Err() == nil {
-			if pause = retry.Next(); pause > 8*scanPause { // not for each election
+			pause = retry.Next()
+			if pause > 8*scanPause { // not for each election
 				s.c.Logger.Warn("cannot check the files of stdio servers", "error", err)
 			}
 			s.requestScan()
 		}
-		if wait.Sleep(ctx, pause) != nil || wait.For(ctx, s.wake) != nil {
+		if wait.Sleep(ctx, pause) != nil {
+			return ctx.Err()
+		}
+		select {
+		case <-s.wake:
+		case <-interval.C:
+			s.requestScan()
+		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-func (s *Store) requestScan() { wait.Wake(s.wake) }
+// requestScan makes Run review all files.
+func (s *Store) requestScan() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scanAll = true
+	wait.Wake(s.wake)
+}
 
-// scan carries out moves, discards and erasures, and announces the files that have no binding.
+// requestReview makes Run review the files of one owner.
+func (s *Store) requestReview(k key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.pending) < maxKnown {
+		s.pending[k] = true
+	} else {
+		s.scanAll = true
+	}
+	wait.Wake(s.wake)
+}
+
+// reviewRequested reviews the files that have changed since its last call.
+func (s *Store) reviewRequested(ctx context.Context) error {
+	s.mu.Lock()
+	all := s.scanAll
+	keys := slices.Collect(maps.Keys(s.pending))
+	s.scanAll = false
+	clear(s.pending)
+	s.mu.Unlock()
+	if all {
+		return s.scan(ctx)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
+	defer cancel()
+	var ids []record.FilesID
+	for _, k := range keys {
+		id, found, err := s.localID(k)
+		if err != nil {
+			return err
+		}
+		if found {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	if err != nil {
+		return err
+	}
+	view.Close()
+	return s.reviewEach(ctx, ids)
+}
+
+// localID returns the ID of the files k, if this node has their marker or must give them up.
+func (s *Store) localID(k key) (id record.FilesID, found bool, err error) {
+	f, err := s.binding(k)
+	if err != nil {
+		return id, false, err
+	}
+	if _, former := f.FormerOn(s.c.Self); former {
+		return f.ID, true, nil
+	}
+	if s.c.Dir == "" {
+		return id, false, nil
+	}
+	m, err := readMarker(filepath.Join(s.c.Dir, "files", k.alias, k.owner))
+	return record.FilesID{Alias: k.alias, User: m.User, Holder: m.Holder}, m.Version != 0, err
+}
+
+// scan reviews all files.
 func (s *Store) scan(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
+	s.invalidateAll() // the caller can have applied entries that watch has not seen yet
 	ids, err := s.candidates(ctx)
-	errs := []error{err}
-	var unused []record.Files
+	if err == nil {
+		s.forgetUnusedExcept(ids)
+	}
+	return errors.Join(err, s.reviewEach(ctx, ids))
+}
+
+// forgetUnusedExcept forgets the unused copies that an administrator has deleted.
+func (s *Store) forgetUnusedExcept(ids []record.FilesID) {
+	present := make(map[key]bool)
 	for _, id := range ids {
-		s.disk.acquire()
-		err := s.settle(ctx, id)
-		if err == nil {
-			err = s.announce(ctx, id, &unused)
-		}
-		s.disk.release()
-		errs = append(errs, err)
+		present[keyOf(id)] = true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unused = unused
+	maps.DeleteFunc(s.unused, func(k key, _ record.Files) bool { return !present[k] })
+}
+
+func (s *Store) reviewEach(ctx context.Context, ids []record.FilesID) error {
+	var errs []error
+	for _, id := range ids {
+		errs = append(errs, s.review(ctx, id))
+	}
 	return errors.Join(errs...)
 }
 
+// review carries out a move, a discard or an erasure of the files id, expires their cache, and announces them if they
+// have no binding.
+func (s *Store) review(ctx context.Context, id record.FilesID) error {
+	s.disk.acquire()
+	defer s.disk.release()
+	if err := s.settle(ctx, id); err != nil {
+		return err
+	}
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return err
+	}
+	expireErr := s.expireCache(view, id)
+	view.Close()
+	unused, err := s.announce(ctx, id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if unused != nil {
+		s.unused[keyOf(id)] = *unused
+	} else {
+		delete(s.unused, keyOf(id))
+	}
+	return errors.Join(expireErr, err)
+}
+
 // candidates returns the files that have a marker on this node, or a pending discard or erasure. It also removes the
-// caches of removed upstreams.
+// former caches of removed upstreams.
 func (s *Store) candidates(ctx context.Context) (ids []record.FilesID, err error) {
 	var markers, caches []string
 	if s.c.Dir != "" {
 		markers, _ = fs.Glob(os.DirFS(s.c.Dir), "files/*/*"+markerSuffix) // the patterns are valid
-		caches, _ = fs.Glob(os.DirFS(s.c.Dir), "cache/*")
+		for _, parent := range []string{formerCaches, retiredCaches} {
+			names, _ := fs.Glob(os.DirFS(s.c.Dir), parent+"/*")
+			caches = append(caches, names...)
+		}
 	}
 	mode := raftnode.Any
 	if len(markers)+len(caches) > 0 { // a replica that is behind does not know which are in use
@@ -100,12 +219,7 @@ func (s *Store) candidates(ctx context.Context) (ids []record.FilesID, err error
 			ids = append(ids, record.FilesID{Alias: filepath.Base(filepath.Dir(name)), User: m.User, Holder: m.Holder})
 		}
 	}
-	for _, name := range caches {
-		_, removed := view.Upstream(0, filepath.Base(name))
-		if info, err := os.Stat(filepath.Join(s.c.Dir, name)); fault.Of(removed) == fault.NotFound && err == nil && time.Since(info.ModTime()) > cacheGrace {
-			_ = confine.RemoveAll(filepath.Join(s.c.Dir, name)) // the next scan tries again
-		}
-	}
+	s.removeFormerCaches(view, caches)
 	return ids, err
 }
 
@@ -132,7 +246,7 @@ func (s *Store) settle(ctx context.Context, id record.FilesID) error {
 	former, isFormer := f.FormerOn(s.c.Self)
 	erased := m.Version != 0 && erasedSince(view, id, m.Created)
 	if f.Node != "" && (erased && f.Node == s.c.Self || erasedSince(view, id, f.Since)) {
-		if _, err := s.propose(ctx, &fsm.MoveFiles{ID: id, From: f.Node}); err != nil && fault.Of(err) != fault.Precondition {
+		if _, err := s.propose(ctx, id, &fsm.MoveFiles{ID: id, From: f.Node}); err != nil && fault.Of(err) != fault.Precondition {
 			return err
 		}
 		if f.Node == s.c.Self {
@@ -145,63 +259,110 @@ func (s *Store) settle(ctx context.Context, id record.FilesID) error {
 		}
 	}
 	if isFormer {
-		_, err = s.propose(ctx, &fsm.ClearFiles{ID: id, Former: former})
+		_, err = s.propose(ctx, id, &fsm.ClearFiles{ID: id, Former: former})
 	}
 	return err
 }
 
-// giveUp kills the processes that use the files id, and deletes their home. After a move, it renames the home
+// giveUp kills the processes that use the files id, and deletes their home and cache. After a move, it renames them
 // instead, because the other node's copy can be incomplete. s.disk must be held.
 func (s *Store) giveUp(id record.FilesID, m marker, moved bool) error {
-	for _, h := range s.homes(func(h *Home) bool { return h.id == id || id.Shared() && h.id.Alias == id.Alias }) {
+	users := slices.Clone(s.open[keyOf(id)])
+	if id.Shared() {
+		for k, list := range s.open {
+			if k.alias == id.Alias && k.owner != record.SharedFiles {
+				users = append(users, list...)
+			}
+		}
+	}
+	for _, h := range users {
 		h.abandon()
-		delete(s.open, h)
+		s.remove(h)
+		s.requestReview(keyOf(h.id))
 	}
+
 	home := s.path(id)
-	if moved && exists(home) {
-		// An erasure must still find the copy.
-		m.User = id.User
-		m.Holder = id.Holder
-		m.Paths = nil
-		m.Written = false
-		return errors.Join(confine.RemoveAll(home+movedSuffix), os.Rename(home, home+movedSuffix), m.write(home))
-	}
-	if err := errors.Join(confine.RemoveAll(home), confine.RemoveAll(home+movedSuffix)); err != nil {
+	original := home + movedSuffix
+	if err := removeAll(original, original+cacheSuffix); err != nil {
 		return err
 	}
-	return os.RemoveAll(home + markerSuffix)
+	if !moved || !exists(home) {
+		return removeAll(home, home+cacheSuffix, home+readySuffix, home+markerSuffix)
+	}
+
+	if err := s.examineCache(id); err != nil {
+		return err
+	}
+	if keepsCache(home) && exists(home+cacheSuffix) {
+		if err := os.Rename(home+cacheSuffix, original+cacheSuffix); err != nil {
+			return err
+		}
+	}
+	if err := removeAll(home+cacheSuffix, home+readySuffix); err != nil {
+		return err
+	}
+	// An erasure must still find the copy.
+	m.User = id.User
+	m.Holder = id.Holder
+	m.Paths = nil
+	m.Written = false
+	return errors.Join(os.Rename(home, original), m.write(home))
 }
 
-// announce binds the files id to this node, unless they have a binding or a process. It adds a copy that no process
-// can use to unused. s.disk must be held.
-func (s *Store) announce(ctx context.Context, id record.FilesID, unused *[]record.Files) error {
-	f, err := s.binding(key{id.Alias, id.Owner()})
-	if err != nil || f.Node == s.c.Self && f.Home || len(s.homes(func(h *Home) bool { return h.id == id && h.dir != "" })) > 0 {
-		return err
+// removeAll removes paths in their order, and stops at the first error.
+func removeAll(paths ...string) error {
+	for _, path := range paths {
+		if err := confine.RemoveAll(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// announce binds the files id to this node, unless they have a binding or a process. It returns a copy that no
+// process can use, or nil. s.disk must be held.
+func (s *Store) announce(ctx context.Context, id record.FilesID) (unused *record.Files, err error) {
+	f, err := s.binding(keyOf(id))
+	if err != nil {
+		return nil, err
+	}
+	running := s.open[keyOf(id)]
+	inUse := slices.ContainsFunc(running, func(h *Home) bool { return h.dir != "" })
+	if inUse || f.Node == s.c.Self && f.Home {
+		return nil, nil
 	}
 	home := s.path(id)
 	m, err := readMarker(home)
 	if err != nil || m.Version == 0 {
-		return err
+		return nil, err
 	}
 	found := record.Files{ID: id, Node: s.c.Self, Home: hasFiles(home), FirstUsed: m.FirstUsed}
+	if !found.Home && len(m.Paths) == 0 {
+		needsMarker := f.Node != "" || len(running) > 0 || exists(home+movedSuffix) || exists(home+cacheSuffix)
+		if needsMarker {
+			return nil, nil
+		}
+		return nil, removeAll(home, home+markerSuffix)
+	}
+
 	u, c := s.upstream(ctx, id.Alias)
 	for _, p := range namedPaths(&c, true) {
 		if slices.Contains(m.Paths, p.path) && exists(p.path) && len(found.Paths) < record.MaxFilePaths && f.Node != s.c.Self {
-			found.Paths, found.Written = append(found.Paths, p.path), m.Written
+			found.Paths = append(found.Paths, p.path)
+			found.Written = m.Written
 		}
 	}
-	switch {
-	case !found.Home && f.Node == "" && len(m.Paths) == 0 && !exists(home+movedSuffix):
-		return errors.Join(confine.RemoveAll(home), os.Remove(home+markerSuffix))
-	case !found.Home && len(found.Paths) == 0:
-		return nil
-	case f.Node != "" && f.Node != s.c.Self, u.Files != record.FilesKeep, !id.Shared() && u.SessionMode != record.ModePerPrincipal:
-		if found.Home || found.Written && f.Node != "" {
-			*unused = append(*unused, found)
-		}
-		return nil
+	if !found.Home && len(found.Paths) == 0 {
+		return nil, nil
 	}
-	_, err = s.propose(ctx, &fsm.BindFiles{Files: found})
-	return err
+	elsewhere := f.Node != "" && f.Node != s.c.Self
+	unwanted := u.Files != record.FilesKeep || !id.Shared() && u.SessionMode != record.ModePerPrincipal
+	if !elsewhere && !unwanted {
+		_, err = s.propose(ctx, id, &fsm.BindFiles{Files: found})
+		return nil, err
+	}
+	if found.Home || found.Written && f.Node != "" {
+		return &found, nil
+	}
+	return nil, nil
 }

@@ -17,6 +17,31 @@ import (
 // notifyTimeout is the time for another node to apply a new binding. A node that takes longer loses its lease.
 const notifyTimeout = 3 * time.Second
 
+// servesApartSince is the cluster version from which every node serves a home that is apart from the shared files.
+const servesApartSince = 9
+
+// bindsEarly reports whether a path can bind an upstream before its server has changed that path. Before cluster
+// version 9, a node can deny the calls of a user whose home is apart from the shared files.
+func (s *Store) bindsEarly(ctx context.Context, alias string) (bool, error) {
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return false, err
+	}
+	defer view.Close()
+	if view.Meta().ClusterVersion >= servesApartSince || s.Shared(alias).Node != "" {
+		return true, nil
+	}
+	for f, err := range view.AllFiles(0, alias, "") {
+		if err != nil {
+			return false, err
+		}
+		if f.Node != "" && f.Node != s.c.Self {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
 // bindPaths binds a whole upstream to this node. It returns when the processes on other nodes no longer receive
 // requests, because they would serve their own copies of the paths.
 func (s *Store) bindPaths(ctx context.Context, f record.Files) error {
@@ -25,7 +50,7 @@ func (s *Store) bindPaths(ctx context.Context, f record.Files) error {
 	if err != nil {
 		return err
 	}
-	index, err := s.propose(ctx, &fsm.BindFiles{Files: f})
+	index, err := s.propose(ctx, f.ID, &fsm.BindFiles{Files: f})
 	if err != nil {
 		return err
 	}
@@ -89,6 +114,9 @@ func (s *Store) missing(f record.Files, c *process.Command) string {
 	home := s.path(f.ID)
 	if f.Home && !exists(home) {
 		return home
+	}
+	if f.Home && keepsCache(home) && !exists(home+cacheSuffix) {
+		return home + cacheSuffix
 	}
 	if len(f.Paths) == 0 {
 		return ""

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
@@ -42,18 +42,24 @@ type Store struct {
 	node    Node
 	command func(context.Context, *record.Upstream) (process.Command, bool)
 	leaving func() bool
-	wake    chan struct{} // capacity 1; triggers a scan
+	wake    chan struct{} // capacity 1; triggers Run
 
-	disk lock           // held while directories are created or removed; guards open
-	open map[*Home]bool // whose processes have not exited
+	disk  lock      // held while directories are created or removed; guards open and slots
+	open  homeIndex // the homes whose processes have not exited, by owner
+	slots homeIndex // the same homes, by slot
 
 	mu         sync.Mutex
 	known      map[key]record.Files
-	generation uint64         // counts changes, so that a read that raced with one is not cached
-	unused     []record.Files // copies that the last scan has found
+	generation uint64               // counts changes, so that a read that raced with one is not cached
+	unused     map[key]record.Files // copies that no process can use
+	pending    map[key]bool         // the files that Run reviews next; at most maxKnown
+	scanAll    bool                 // Run reviews all files next
+	installing map[string]bool      // the upstreams whose launchers fill a package cache
 }
 
 type key struct{ alias, owner string }
+
+func keyOf(id record.FilesID) key { return key{id.Alias, id.Owner()} }
 
 // A lock is a mutex that can be held during a commit, which would stop virtual time.
 type lock chan struct{}
@@ -65,8 +71,19 @@ func (l lock) release() { <-l }
 // reports whether this node starts no processes, because it is about to stop.
 func New(node Node, command func(context.Context, *record.Upstream) (process.Command, bool), leaving func() bool, c Config) *Store {
 	s := &Store{
-		c: c, node: node, command: command, leaving: leaving, wake: make(chan struct{}, 1),
-		disk: make(lock, 1), open: make(map[*Home]bool), known: make(map[key]record.Files),
+		c:          c,
+		node:       node,
+		command:    command,
+		leaving:    leaving,
+		wake:       make(chan struct{}, 1),
+		disk:       make(lock, 1),
+		open:       make(homeIndex),
+		slots:      make(homeIndex),
+		known:      make(map[key]record.Files),
+		unused:     make(map[key]record.Files),
+		pending:    make(map[key]bool),
+		scanAll:    true,
+		installing: make(map[string]bool),
 	}
 	node.Handle(opQuery.ServedBy(func(ctx context.Context, _ peer.From, q Query) (Report, error) { return s.report(ctx, q) }))
 	node.Watch(s.watch)
@@ -76,16 +93,27 @@ func New(node Node, command func(context.Context, *record.Upstream) (process.Com
 func (s *Store) watch(changes []fsm.Change) {
 	for _, c := range changes {
 		switch c.Kind {
-		case fsm.ChangedFiles, fsm.ChangedAll:
-			s.invalidate()
-			wait.Wake(s.wake)
+		case fsm.ChangedFiles:
+			alias, owner, _ := strings.Cut(c.Key, "/")
+			s.invalidate(key{alias, owner})
+			s.requestReview(key{alias, owner})
+		case fsm.ChangedAll:
+			s.invalidateAll()
+			s.requestScan()
 		case fsm.ChangedErasure, fsm.ChangedUpstream:
-			wait.Wake(s.wake)
+			s.requestScan()
 		}
 	}
 }
 
-func (s *Store) invalidate() {
+func (s *Store) invalidate(k key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.known, k)
+	s.generation++
+}
+
+func (s *Store) invalidateAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.known)
@@ -94,11 +122,14 @@ func (s *Store) invalidate() {
 
 // binding returns a record from the local replica, or the zero value if there is none.
 func (s *Store) binding(k key) (record.Files, error) {
+	if k.owner == "" {
+		return record.Files{}, nil
+	}
 	s.mu.Lock()
 	f, ok := s.known[k]
 	generation := s.generation
 	s.mu.Unlock()
-	if ok || k.owner == "" {
+	if ok {
 		return f, nil
 	}
 	view, _, err := s.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
@@ -128,33 +159,35 @@ func (s *Store) Shared(alias string) record.Files {
 	return f
 }
 
-// NodeOf returns the node that has the files for the process in slot, or "" if none is known. If there are two such
-// nodes, it returns one that is not this node.
+// NodeOf returns the node that has the files for the process in slot, or "" if none is known. A user's home takes
+// precedence over the shared files.
 func (s *Store) NodeOf(alias, slot string) string {
 	own, _ := s.binding(key{alias, record.FilesOwner(slot)}) // as in Shared
-	if shared := s.Shared(alias); own.Node == "" || own.Node == s.c.Self && shared.Node != "" {
-		return shared.Node
+	if own.Node != "" {
+		return own.Node
 	}
-	return own.Node
+	return s.Shared(alias).Node
 }
 
-// propose commits c, and waits until this node has applied it. It returns the index of the commit.
-func (s *Store) propose(ctx context.Context, c fsm.Command) (index uint64, err error) {
+// propose commits c, which changes the files id, and waits until this node has applied it. It returns the index of
+// the commit.
+func (s *Store) propose(ctx context.Context, id record.FilesID, c fsm.Command) (index uint64, err error) {
 	receipt, err := s.node.Propose(ctx, raftnode.Request{Actor: record.Principal{Issuer: record.NodeIssuer, Subject: s.c.Self}, Command: c})
 	if err != nil {
 		return 0, err
 	}
-	return receipt.Index, s.catchUp(ctx, receipt.Index)
+	return receipt.Index, s.catchUp(ctx, receipt.Index, keyOf(id))
 }
 
-// catchUp waits until the cached bindings include the entry at index.
-func (s *Store) catchUp(ctx context.Context, index uint64) error {
+// catchUp waits until the cached binding k includes the entry at index.
+func (s *Store) catchUp(ctx context.Context, index uint64, k key) error {
 	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any, MinIndex: index})
-	if err == nil {
-		view.Close()
-		s.invalidate()
+	if err != nil {
+		return err
 	}
-	return err
+	view.Close()
+	s.invalidate(k)
+	return nil
 }
 
 // path returns the home directory of id.

@@ -7,10 +7,10 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 	"github.com/mcpraft/mcpraft/test/model/cluster"
@@ -27,6 +27,8 @@ type world struct {
 	*testing.T
 	cluster *cluster.Cluster
 	n1, n2  *Store
+
+	edit func(c *process.Command, dir string) // if not nil, it completes the command of the node with dir
 }
 
 func newWorld(t *testing.T, dirs ...string) *world {
@@ -34,7 +36,11 @@ func newWorld(t *testing.T, dirs ...string) *world {
 	dirs = append(dirs, t.TempDir(), t.TempDir())
 	start := func(name, dir string) (s *Store) {
 		command := func(context.Context, *record.Upstream) (process.Command, bool) {
-			return process.Command{Path: "notes", Env: []string{"DB=" + dir + "/data/notes.db"}, Sandbox: confine.Policy{Level: confine.Shield}}, true
+			c := process.Command{Path: "notes", Sandbox: confine.Policy{Level: confine.Shield}}
+			if w.edit != nil {
+				w.edit(&c, dir)
+			}
+			return c, true
 		}
 		w.cluster.Start(name, func(n *cluster.Node) {
 			s = New(n, command, func() bool { return false }, Config{Self: name, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
@@ -56,13 +62,25 @@ func (w *world) check(err error) {
 
 func (w *world) commit(c fsm.Command) {
 	w.Helper()
-	index, err := w.n1.propose(w.Context(), c)
-	w.check(errors.Join(err, w.n2.catchUp(w.Context(), index)))
+	_, err := w.n1.propose(w.Context(), ann, c)
+	w.check(err)
+	w.sync()
+}
+
+// sync waits until both nodes know all bindings.
+func (w *world) sync() {
+	w.Helper()
+	for _, s := range []*Store{w.n1, w.n2} {
+		view, _, err := s.node.Read(w.Context(), raftnode.ReadOptions{Mode: raftnode.Linearizable})
+		w.check(err)
+		view.Close()
+		s.invalidateAll()
+	}
 }
 
 func (w *world) open(s *Store, id record.FilesID) (*Home, error) {
 	c, _ := s.command(w.Context(), &notes)
-	return s.Open(w.Context(), &notes, record.HomeSlot(id, ""), &id, &c)
+	return s.Open(w.Context(), &notes, record.HomeSlot(id, ""), id, &c)
 }
 
 // save starts a process that writes a file in its home.
@@ -133,28 +151,9 @@ func TestABoundHomeIsReportedIfTheCommandWouldNotUseIt(t *testing.T) {
 	w := newWorld(t)
 	w.save(w.n1, ann).Close(t.Context())
 	unconfined := process.Command{Path: "notes", Sandbox: confine.Policy{Level: confine.Off}}
-	if _, err := w.n1.Open(t.Context(), &notes, record.HomeSlot(ann, ""), &ann, &unconfined); err == nil {
+	if _, err := w.n1.Open(t.Context(), &notes, record.HomeSlot(ann, ""), ann, &unconfined); err == nil {
 		t.Error("the process starts without its files")
 	}
-}
-
-func TestAWriteIntoThePackageFailsAndReachesNoOtherUser(t *testing.T) {
-	w := newWorld(t)
-	npx := confine.CacheDir(w.n1.c.Dir, "notes") + "/npm_config_cache/_npx/1"
-	dist := npx + "/node_modules/@x/notes/dist"
-	w.check(os.MkdirAll(dist, 0o700))
-	write(t, npx+"/package.json", `{"dependencies": {"@x/notes": "1"}}`)
-	write(t, dist+"/from-start.json", "")
-	w.check(os.Chtimes(dist, time.Time{}, time.Unix(1, 0)))
-	h := w.save(w.n1, ann)
-	for _, file := range []string{dist + "/notes.json", dist + "/from-start.json"} {
-		w.check(h.Begin())
-		write(t, file, "private")
-		if err := h.End(t.Context()); err == nil || exists(file) {
-			t.Errorf("the write of %s was acknowledged, or remains: %v", file, err)
-		}
-	}
-	w.check(errors.Join(h.Begin(), h.End(t.Context())))
 }
 
 func TestMissingHomeIsNeverReplaced(t *testing.T) {
@@ -171,6 +170,9 @@ func TestMissingHomeIsNeverReplaced(t *testing.T) {
 
 func TestNamedPathBindsAllUsers(t *testing.T) {
 	w := newWorld(t)
+	w.edit = func(c *process.Command, dir string) { c.Env = []string{"DB=" + dir + "/data/notes.db"} }
+	write(t, w.n1.c.Dir+"/data/notes.db", "")
+	write(t, w.n2.c.Dir+"/data/notes.db", "")
 	other, err := w.open(w.n2, bob)
 	w.check(errors.Join(err, other.End(t.Context())))
 	w.commit(&fsm.AcquireClaim{Claim: record.Claim{Name: record.ChildClaim("notes", other.slot), Node: "n2", Process: record.ID{2}}})

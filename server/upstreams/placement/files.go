@@ -8,22 +8,17 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// boundNode returns the node that has the files of the process in slot, or "" if it has none.
+// boundNode returns the node that has the files of the process in slot, or "" if it has none. A user's home takes
+// precedence over the shared files, so that a home on another node locks nobody out.
 func boundNode(view *fsm.View, alias, slot string) (string, error) {
+	if owner := record.FilesOwner(slot); owner != "" {
+		own, err := view.Files(0, alias, owner)
+		if err != nil || own.Node != "" {
+			return own.Node, err
+		}
+	}
 	shared, err := view.Files(0, alias, record.SharedFiles)
-	owner := record.FilesOwner(slot)
-	if err != nil || owner == "" {
-		return shared.Node, err
-	}
-	own, err := view.Files(0, alias, owner)
-	switch {
-	case err != nil || own.Node == "":
-		return shared.Node, err
-	case shared.Node != "" && shared.Node != own.Node:
-		return "", fault.New(fault.Unsupported, "upstream %q: your files are on node %s, but the files that its users share are on node %s", alias, own.Node, shared.Node).
-			WithHint("an administrator can bring them together; to see their paths, run: mcpraft upstreams files %s", alias)
-	}
-	return own.Node, nil
+	return shared.Node, err
 }
 
 // boundMember returns the node that has the files of a process, if that node can run it now.

@@ -170,7 +170,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 		return nil, nil, up.startFailed(sl, err)
 	}
 	up.awaitListing(ctx, k)
-	home, err := up.openHome(ctx, k, sl, &command)
+	home, err := up.openHome(ctx, k, c, sl, &command)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -183,7 +183,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	up.followFiles(home, started)
 	cs.notifyDemand()
 	up.stopWithAccount(ch, k, c, started.Proc.Done())
-	ch.startupTimeout = up.startupTimeout(ran)
+	ch.startupTimeout = up.startupTimeout(ran && !home.Installs())
 	st, err := up.initializeProcess(ctx, c, ch, started)
 	if err != nil {
 		return nil, nil, up.handshakeFailed(ctx, k, ch, started, claim, err)

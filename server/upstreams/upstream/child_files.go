@@ -10,8 +10,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 	"github.com/mcpraft/mcpraft/server/upstreams/homes"
-	"github.com/mcpraft/mcpraft/server/upstreams/process"
-	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
 )
 
@@ -42,24 +40,6 @@ func (up *upstream) isMisplaced(slot string) bool {
 // writesSharedPath reports whether the server has written to a path that all its processes use.
 func (up *upstream) writesSharedPath() bool {
 	return up.keepsFiles() && up.ups.hosting.files.Shared(up.rec.Alias).Written
-}
-
-// openHome gives command the home directory for the process of k. It returns nil if the upstream keeps no files.
-func (up *upstream) openHome(ctx context.Context, k sessionKey, sl *stdio.Slot, command *process.Command) (*homes.Home, error) {
-	if !up.keepsFiles() {
-		if up.rec.Files != "" {
-			homes.Prepare(command, up.rec.Alias)
-		} else if k.mode != modeShared && command.Sandbox.Level == confine.Strict { // users must not share the command's home
-			command.Sandbox.Private = &confine.PrivateDirs{Cache: up.rec.Alias, ReplaceHome: true}
-		}
-		return nil, nil
-	}
-	var owner *record.FilesID
-	if k.mode == modeShared || up.rec.SessionMode == modePerPrincipal && k.principal != record.Catalog {
-		owner = &record.FilesID{Alias: up.rec.Alias, User: k.principal, Holder: k.holder}
-	}
-	home, err := up.ups.hosting.files.Open(ctx, &up.rec, k.childSlot(), owner, command)
-	return home, up.homeError(k, sl, err)
 }
 
 // homeError converts the reason why the process for k cannot use its files.

@@ -261,6 +261,29 @@ func TestStrictProgramsCannotReadEachOther(t *testing.T) {
 	}
 }
 
+func TestShieldedUsersShareNoCacheAndNoTemporaryDirectory(t *testing.T) {
+	requireLandlock(t)
+	tr := newTree(t)
+	l := NewLauncher(tr.path("data/" + strings.Repeat("long", 20)))
+	policy := tr.shield()
+	policy.Private = &PrivateDirs{ReplaceHome: true}
+	alice := start(t, l, policy, "TMPDIR="+tr.path("out"))
+	bob := start(t, l, policy, "TMPDIR="+tr.path("out"))
+	temp := alice.do("getenv", "TMPDIR")
+	for _, dir := range []string{temp, filepath.Dir(alice.do("getenv", "UV_CACHE_DIR"))} {
+		alice.expect(true, "write", dir+"/private")
+		bob.expect(false, "read", dir+"/private")
+		bob.expect(false, "write", dir+"/planted")
+	}
+	if len(temp) > maxTempPath {
+		t.Errorf("%s leaves no room for a socket", temp)
+	}
+	alice.stop()
+	if _, err := os.Lstat(temp); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the temporary directory remains: %v", err)
+	}
+}
+
 func TestANamedHomePersists(t *testing.T) {
 	requireLandlock(t)
 	tr := newTree(t)

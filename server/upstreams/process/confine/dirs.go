@@ -15,7 +15,6 @@ import (
 // privateDirs manages the directories that belong to one command or one process:
 //
 //	home/NAME   the home directory of a command
-//	cache/NAME  the caches of an upstream's package managers
 //	tmp/NUMBER  a directory that is removed when its process exits
 type privateDirs struct {
 	root  string
@@ -24,14 +23,14 @@ type privateDirs struct {
 
 // prepare creates the private directories that s needs, and points cmd at them.
 func (d *privateDirs) prepare(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) {
-	tmpDenied := true
+	redirectJava := true
 	switch s.Plan.Level {
 	case Off:
-		tmpDenied = false
+		redirectJava = false
 	case Shield:
 		fixed := newExclusion(p.Protected.Secret, p.Protected.modifiable())
 		tmp, _ := resolve("/tmp")
-		tmpDenied = fixed.covers(tmp) || fixed.leadsThrough(tmp)
+		redirectJava = fixed.covers(tmp) || fixed.leadsThrough(tmp)
 		err = d.replaceUnusable(s, cmd.Env, p, fixed)
 	case Strict:
 		if s.temp, err = d.temporary(s); err == nil && p.Private == nil {
@@ -43,14 +42,19 @@ func (d *privateDirs) prepare(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) 
 		err = d.preparePrivate(s, cmd, p)
 		cmd.Dir = cmp.Or(cmd.Dir, s.home, variable(cmd.Env, "HOME"))
 	}
-	if s.temp != "" {
-		cmd.Env = append(cmd.Env, "TMPDIR="+s.temp)
+	temp := s.temp
+	if err == nil && p.Private != nil && temp == "" {
+		temp, err = d.privateTemp(s, cmd.Env, p)
+		redirectJava = true
 	}
-	if tmpDenied {
+	if temp != "" {
+		cmd.Env = append(cmd.Env, "TMPDIR="+temp)
+	}
+	if redirectJava {
 		cmd.Env = withJavaProperty(cmd.Env, "java.io.tmpdir", variable(cmd.Env, "TMPDIR"))
 	}
 	if s.home != "" {
-		cmd.Env = append(slices.DeleteFunc(cmd.Env, namesHomeDir), "HOME="+s.home)
+		cmd.Env = append(slices.DeleteFunc(cmd.Env, NamesHomeDir), "HOME="+s.home)
 		cmd.Env = withJavaProperty(cmd.Env, "user.home", s.home)
 	}
 	cmd.Dir = cmp.Or(cmd.Dir, "/")
@@ -60,11 +64,15 @@ func (d *privateDirs) prepare(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) 
 // replaceUnusable creates a private directory for each directory in env that a program could not
 // work in under Shield.
 func (d *privateDirs) replaceUnusable(s *Sandbox, env []string, p *Policy, fixed *exclusion) (err error) {
-	if temp, _ := resolve(cmp.Or(variable(env, "TMPDIR"), "/tmp")); fixed.covers(temp) {
+	temp, _ := resolve(cmp.Or(variable(env, "TMPDIR"), "/tmp"))
+	switch {
+	case p.Private != nil: // it gets a private one in any case
+	case fixed.covers(temp):
 		s.temp, err = d.temporary(s)
-	} else if fixed.parents[temp] {
-		// Stay in the same place: socket paths are limited to 107 bytes, and Chromium needs 45.
-		if s.temp, err = os.MkdirTemp(temp, "mcpraft-"); err == nil {
+	case fixed.parents[temp]:
+		// Stay in the same place, which leaves room for socket paths.
+		s.temp, err = os.MkdirTemp(temp, "mcpraft-")
+		if err == nil {
 			s.remove = append(s.remove, s.temp)
 		} else {
 			s.temp, err = d.temporary(s)
@@ -107,8 +115,8 @@ func createCacheDirs(home string) {
 	}
 }
 
-// namesHomeDir reports whether a variable points into the home directory of the node's user.
-func namesHomeDir(variable string) bool {
+// NamesHomeDir reports whether a variable points into the home directory of the node's user.
+func NamesHomeDir(variable string) bool {
 	name, _, _ := strings.Cut(variable, "=")
 	return name == "XDG_RUNTIME_DIR" || strings.HasPrefix(name, "XDG_") && strings.HasSuffix(name, "_HOME")
 }

@@ -1,24 +1,39 @@
 package confine
 
 import (
+	"cmp"
+	"crypto/rand"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // PrivateDirs describes directories that a program gets at every level, even if the machine enforces none.
 type PrivateDirs struct {
-	Cache       string // name of the directory for the caches of package managers
+	Cache       string // absolute path for the caches of package managers; "" means a temporary directory
+	TempParent  string // if absolute, it holds the temporary directory, except under Strict
 	ReplaceHome bool   // otherwise the program retains its HOME
 	Home        string // absolute path of the replacement; "" means a temporary directory
 }
 
-// cacheVariables name the directories in which package managers store what they can download again.
-var cacheVariables = []string{
+// maxTempPath is the length of the longest TMPDIR that leaves room for a socket, whose path has at most 107 bytes.
+// Chromium needs 45.
+const maxTempPath = 56
+
+// packageCaches name the directories in which package managers store what they can download again.
+var packageCaches = []string{
 	"npm_config_cache", "YARN_CACHE_FOLDER", "COREPACK_HOME", "BUN_INSTALL_CACHE_DIR", "DENO_DIR", "npm_config_devdir",
-	"UV_CACHE_DIR", "UV_TOOL_DIR", "UV_PYTHON_INSTALL_DIR", "UV_CREDENTIALS_DIR", "PIP_CACHE_DIR", "PIPX_HOME",
-	"GOCACHE", "GOMODCACHE",
+	"UV_CACHE_DIR", "UV_TOOL_DIR", "PIP_CACHE_DIR", "PIPX_HOME", "GOCACHE", "GOMODCACHE",
+}
+
+// cacheVariables adds the directories that hold no packages, and that an administrator can fill in advance.
+var cacheVariables = slices.Concat(packageCaches, []string{"UV_PYTHON_INSTALL_DIR", "UV_CREDENTIALS_DIR"})
+
+// NamesPackageCache reports whether the variable name selects the cache of a package manager.
+func NamesPackageCache(name string) bool {
+	return slices.ContainsFunc(packageCaches, func(known string) bool { return strings.EqualFold(known, name) })
 }
 
 // launcherSettings name the files and directories in the node's home without which a launcher would not find its
@@ -34,16 +49,19 @@ var launcherSettings = [][2]string{
 	{"PYTHONUSERBASE", ".local"},
 }
 
-// CacheDir returns the directory for a PrivateDirs.Cache, below the root of all private directories.
-func CacheDir(root, cache string) string { return filepath.Join(root, "cache", cache) }
-
 // preparePrivate creates the directories of p.Private. The variables of cmd take precedence over those that it adds.
 func (d *privateDirs) preparePrivate(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) {
-	if s.cache, err = createResolved(CacheDir(d.root, p.Private.Cache)); err != nil {
+	if p.Private.Cache == "" {
+		s.cache, err = d.temporary(s)
+	} else {
+		s.cache, err = createResolved(p.Private.Cache)
+	}
+	if err != nil {
 		return err
 	}
-	env := []string{"FASTMCP_CHECK_FOR_UPDATES=off", "ORT_DISABLE_TELEMETRY=1"} // both would write to the home at each start
-	if p.Private.ReplaceHome {                                                  // the reference memory server would write into its package
+	// Each would write to the home or the cache at every start.
+	env := []string{"FASTMCP_CHECK_FOR_UPDATES=off", "ORT_DISABLE_TELEMETRY=1", "npm_config_update_notifier=false"}
+	if p.Private.ReplaceHome { // the reference memory server would write into its package
 		env = append(env, "MEMORY_FILE_PATH="+HomeMarker+"/memory.jsonl")
 	}
 	for _, name := range cacheVariables {
@@ -64,4 +82,34 @@ func (d *privateDirs) preparePrivate(s *Sandbox, cmd *exec.Cmd, p *Policy) (err 
 		s.home, err = createResolved(p.Private.Home)
 	}
 	return err
+}
+
+// privateTemp creates the temporary directory of a program with p.Private outside Strict, and returns its TMPDIR.
+func (d *privateDirs) privateTemp(s *Sandbox, env []string, p *Policy) (string, error) {
+	if parent := p.Private.TempParent; filepath.IsAbs(parent) {
+		dir, err := os.MkdirTemp(parent, "")
+		if err == nil {
+			s.temp = dir
+			s.remove = append(s.remove, dir)
+			return dir, nil
+		}
+	}
+	dir, err := d.temporary(s)
+	if err != nil {
+		return "", err
+	}
+	s.temp = dir
+	if len(dir) <= maxTempPath {
+		return dir, nil
+	}
+	// A link is short, and its target stays hidden from other programs.
+	name := "mcpraft-" + rand.Text()[:8]
+	for _, parent := range []string{cmp.Or(variable(env, "TMPDIR"), "/tmp"), "/tmp"} {
+		link := filepath.Join(parent, name)
+		if len(link) <= maxTempPath && os.Symlink(dir, link) == nil {
+			s.remove = append(s.remove, link)
+			return link, nil
+		}
+	}
+	return dir, nil
 }

@@ -1,0 +1,179 @@
+package homes
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+)
+
+const packageDir = "/UV_CACHE_DIR/archive-v0/x/notes"
+
+// install starts a process of u whose launcher fills its cache.
+func (w *world) install(s *Store, u record.Upstream, id record.FilesID) *Home {
+	w.Helper()
+	c, _ := s.command(w.Context(), &u)
+	h, err := s.Open(w.Context(), &u, record.HomeSlot(id, ""), id, &c)
+	w.check(err)
+	write(w.T, c.Sandbox.Private.Cache+packageDir+"/server.py", "code")
+	w.check(h.End(w.Context()))
+	return h
+}
+
+func TestNoTwoHoldersShareACache(t *testing.T) {
+	w := newWorld(t)
+	delegate := ann
+	delegate.Holder.Delegate = 7
+	listing := record.FilesID{Alias: "notes", User: record.Catalog}
+	for _, files := range []string{record.FilesKeep, record.FilesDiscard, ""} {
+		for _, mode := range []string{record.ModePerPrincipal, record.ModePerSession} {
+			for _, level := range []confine.Level{confine.Off, confine.Shield, confine.Strict} {
+				u := notes
+				u.Files = files
+				u.SessionMode = mode
+				caches := map[string]bool{"": true}
+				for _, id := range []record.FilesID{ann, bob, delegate, listing} {
+					c, _ := w.n1.command(t.Context(), &u)
+					c.Sandbox.Level = level
+					h, err := w.n1.Open(t.Context(), &u, "slot", id, &c)
+					w.check(err)
+					h.Close(t.Context())
+					if c.Sandbox.Private == nil || caches[c.Sandbox.Private.Cache] {
+						t.Fatalf("files %q, %s, %s: %v has the directories %+v", files, mode, level, id, c.Sandbox.Private)
+					}
+					caches[c.Sandbox.Private.Cache] = true
+				}
+			}
+		}
+	}
+}
+
+func TestAnInstallationBindsNobodyAndOutlastsItsProcess(t *testing.T) {
+	w := newWorld(t)
+	for range 2 {
+		h := w.install(w.n1, notes, ann)
+		write(t, h.cache+packageDir+"/__pycache__/server.pyc", "code")
+		write(t, h.cache+"/npm_config_cache/_logs/debug.log", "exit")
+		h.Close(t.Context())
+		w.check(w.n1.scan(t.Context()))
+		w.wantNode(ann, "")
+		if !hasFiles(h.cache) {
+			t.Fatal("the next start would download the package again")
+		}
+	}
+	for id, want := range map[record.FilesID]bool{ann: false, bob: true} {
+		h, err := w.open(w.n1, id)
+		w.check(err)
+		if h.Installs() != want {
+			t.Errorf("%s: Installs = %v", id.User.Subject, !want)
+		}
+	}
+}
+
+func TestDataInTheCacheIsKeptWithTheHome(t *testing.T) {
+	w := newWorld(t)
+	h := w.install(w.n1, notes, ann)
+	write(t, h.cache+packageDir+"/notes.json", "diary")
+	h.Close(t.Context())
+	w.wantNode(ann, "n1")
+
+	w.check(os.Chtimes(h.cache, time.Time{}, time.Now().Add(-2*cacheLifetime)))
+	w.check(w.n1.scan(t.Context()))
+	if !exists(h.cache + packageDir + "/notes.json") {
+		t.Fatal("the notes have expired")
+	}
+
+	moving := &record.Files{ID: ann, Node: "n1", Home: true}
+	w.check(os.CopyFS(w.n2.path(ann), os.DirFS(h.dir)))
+	if w.n2.accept(t.Context(), moving) == nil {
+		t.Error("a node accepted the home without its cache")
+	}
+	w.check(os.RemoveAll(h.cache))
+	if _, err := w.open(w.n1, ann); err == nil {
+		t.Error("a process started without the notes")
+	}
+}
+
+func TestDataInTheCacheIsFoundAfterACrash(t *testing.T) {
+	before := newWorld(t)
+	h := before.install(before.n1, notes, ann)
+	write(t, h.cache+packageDir+"/notes.json", "diary")
+	w := newWorld(t, before.n1.c.Dir, before.n2.c.Dir)
+	w.check(w.n1.scan(t.Context()))
+	w.wantNode(ann, "n1")
+}
+
+func TestACacheGoesAway(t *testing.T) {
+	erase := &fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf(record.UserOf(ann.User).String())}}
+	for name, end := range map[string]func(w *world, h *Home){
+		"erasure": func(w *world, _ *Home) { w.commit(erase) },
+		"removal": func(w *world, _ *Home) { w.commit(&fsm.RemoveUpstream{Alias: "notes"}) },
+		"disuse": func(w *world, h *Home) {
+			w.check(os.Chtimes(h.cache, time.Time{}, time.Now().Add(-cacheLifetime-time.Hour)))
+		},
+		"discard": func(w *world, _ *Home) {
+			w.save(w.n2, ann)
+			w.commit(&fsm.MoveFiles{ID: ann, From: "n2", Others: []string{"n1"}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			h := w.install(w.n1, notes, ann)
+			h.Close(t.Context())
+			end(w, h)
+			w.check(w.n1.scan(t.Context()))
+			if hasFiles(w.n1.c.Dir) {
+				t.Error("the node still has files")
+			}
+		})
+	}
+}
+
+func TestAFormerCacheReachesOnlyASharedProcess(t *testing.T) {
+	w := newWorld(t)
+	shared := notes
+	shared.SessionMode = record.ModeShared
+	everyone := record.FilesID{Alias: "notes"}
+	for _, s := range []*Store{w.n1, w.n2} {
+		write(t, filepath.Join(s.c.Dir, formerCaches, "notes", packageDir, "notes.json"), "diary")
+	}
+	hasNotes := func(h *Home) bool { return exists(h.cache + packageDir + "/notes.json") }
+	if !hasNotes(w.install(w.n1, shared, everyone)) {
+		t.Error("a shared process has lost its notes")
+	}
+	if hasNotes(w.install(w.n2, notes, ann)) || hasNotes(w.install(w.n2, shared, everyone)) {
+		t.Error("a process has the notes of users with private processes")
+	}
+}
+
+func TestABindingReviewsOnlyItsOwner(t *testing.T) {
+	w := newWorld(t)
+	w.save(w.n1, bob).Close(t.Context())
+	w.check(w.n1.reviewRequested(t.Context()))
+	_, err := w.n1.Binding(bob)
+	w.check(err)
+	write(t, w.n1.path(bob)+markerSuffix, "a review of this marker fails")
+
+	w.save(w.n1, ann).Close(t.Context())
+	if err := w.n1.reviewRequested(t.Context()); err != nil {
+		t.Errorf("another user's marker was read: %v", err)
+	}
+	w.n1.mu.Lock()
+	_, cached := w.n1.known[keyOf(bob)]
+	w.n1.mu.Unlock()
+	if !cached {
+		t.Error("another user's binding was evicted")
+	}
+
+	w.commit(&fsm.MoveFiles{ID: ann, From: "n1"})
+	w.n1.watch([]fsm.Change{{Kind: fsm.ChangedFiles, Key: fsm.FilesKey("notes", ann.Owner())}})
+	w.check(w.n1.reviewRequested(t.Context()))
+	if _, err := os.Stat(w.n1.path(ann)); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the discarded home remains: %v", err)
+	}
+}

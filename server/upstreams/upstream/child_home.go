@@ -1,0 +1,26 @@
+package upstream
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
+)
+
+// openHome gives command the directories for the process of k, which serves c. It returns nil if none of them
+// outlasts the process.
+func (up *upstream) openHome(ctx context.Context, k sessionKey, c *Caller, sl *stdio.Slot, command *process.Command) (*homes.Home, error) {
+	files := up.ups.hosting.files
+	if files == nil || up.ups.config.trial {
+		homes.Prepare(command, &up.rec)
+		return nil, nil
+	}
+	owner := record.FilesID{Alias: up.rec.Alias, User: k.principal, Holder: k.holder}
+	if k.mode == modePerSession { // its key has no holder
+		owner.Holder = c.holder
+	}
+	home, err := files.Open(ctx, &up.rec, k.childSlot(), owner, command)
+	return home, up.homeError(k, sl, err)
+}
