@@ -30,6 +30,7 @@ type client struct {
 	calls      sync.Map    // by request ID
 	incoming   latest      // the server's requests and notifications
 	handshake  *call
+	missed     *call     // has a result that awaits a resumption
 	forms      []message // input_required results that await a retry
 }
 

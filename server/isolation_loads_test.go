@@ -130,9 +130,13 @@ var loads = map[capacity.Limit]load{
 		fit: func(p *plan) { p.perSession("http") },
 	},
 	capacity.ResumptionMemory: {
-		calls: 30, perUser: 17, sessions: 30, start: resumeResult, rejection: "no longer retained", noRetryTime: true, counted: true,
-		fit:   func(p *plan) { p.transport, p.modernClient, p.forwarded = "http", false, false },
-		probe: func(c *client) { resumeResult(c).want("finished"); c.close() },
+		calls: 30, perUser: 17, sessions: 30, prepare: missResults, start: resumeResult, rejection: "no longer retained", noRetryTime: true, counted: true,
+		fit: func(p *plan) { p.transport, p.modernClient, p.forwarded = "http", false, false },
+		probe: func(c *client) {
+			missResult(c)
+			resumeResult(c).want("finished")
+			c.close()
+		},
 	},
 }
 
@@ -235,13 +239,21 @@ func postBehindUnreadResult(c *client) *call {
 }
 
 // resumeResult fetches a result that has arrived while its client was disconnected.
-func resumeResult(c *client) *call {
-	k := abandon(c.start(job{Hang: true, Size: 4 * mib}))
+// missResults leaves each client with a result to resume. The later results evict the earlier ones.
+func missResults(w *world) {
+	for _, c := range w.clients {
+		missResult(c)
+	}
+}
+
+func missResult(c *client) {
+	c.missed = abandon(c.start(job{Hang: true, Size: 4 * mib}))
 	c.release()
 	synctest.Wait()
 	c.hangAgain()
-	return k.resume()
 }
+
+func resumeResult(c *client) *call { return c.missed.resume() }
 
 func addHungWebhook(w *world) {
 	w.serveHTTP(serviceAddr, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {

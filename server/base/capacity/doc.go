@@ -6,6 +6,8 @@
 // holder that fits in neither part reclaims idle connections and calls without a client. If there are none,
 // it waits or is rejected. Among waiters, the smallest holder goes first.
 //
+// A store of results that wait for their clients evicts in the order of a [Retained].
+//
 // A [Node] owns the node-wide limiters and the alarm. A [Usage] is the context of one client request, and
 // carries its holder to every limiter on the call path.
 package capacity

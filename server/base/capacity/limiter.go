@@ -110,6 +110,17 @@ func (l *Limiter) Counts() (used int64, waiting int) {
 	return l.used[common] + l.used[reserve] + l.used[reclaimed], l.waiting
 }
 
+// HeldBy returns the units of the holder that names only user.
+func (l *Limiter) HeldBy(user User) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a := l.accounts.byHolder[Holder{User: user}]
+	if a == nil {
+		return 0
+	}
+	return a.held
+}
+
 // SoleUser returns the user who holds all the units in use, if there is such a user.
 func (l *Limiter) SoleUser() (User, bool) {
 	l.mu.Lock()

@@ -3,7 +3,7 @@
 //
 // Call [Table.Add] and [Entry.Fill] for the first request, and [Table.Get] for the next. Values are in
 // the memory of one node and cost no commit. They are lost with that node, so a missing value must
-// always be safe.
+// always be safe. A full table evicts the oldest value of the user who holds the most bytes.
 package handoff
 
 import (
@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/raftnode/peerop"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
 )
 
 const (
@@ -44,6 +45,7 @@ type Table struct {
 	mu      sync.Mutex
 	entries map[record.ID][]*Entry // oldest first
 	byUser  map[record.Principal]int
+	filled  capacity.Retained[*Entry]
 	bytes   int
 	closed  bool
 }
@@ -76,30 +78,56 @@ type Entry struct {
 	bytes  int // 0 after the removal
 	expiry *time.Timer
 	hidden bool
+
+	position *capacity.RetainedValue[*Entry] // in table.filled
 }
 
 // Add adds an entry that has no value yet. It returns nil if there is no room. The caller must call
 // Fill or Remove.
 func (t *Table) Add(o Offer) *Entry {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	e := &Entry{table: t, offer: o}
-	if t.closed || !e.reserve(entryBytes+o.Bytes) {
+	t.mu.Lock()
+	evicted, ok := e.reserve(entryBytes + o.Bytes)
+	if ok {
+		t.entries[o.Key] = append(t.entries[o.Key], e)
+	}
+	t.mu.Unlock()
+	notifyDiscarded(evicted)
+	if !ok {
 		return nil
 	}
-	t.entries[o.Key] = append(t.entries[o.Key], e)
 	return e
 }
 
-func (e *Entry) reserve(bytes int) bool {
+// reserve charges bytes to e. To make room, it evicts the values of users who hold more than the user of e would.
+// table.mu must be held. The caller must then pass evicted to notifyDiscarded, also if ok is false.
+func (e *Entry) reserve(bytes int) (evicted []*Entry, ok bool) {
 	t := e.table
-	if t.bytes+bytes > maxBytes || t.byUser[e.offer.User]+bytes > maxUserBytes {
-		return false
+	wanted := t.byUser[e.offer.User] + bytes
+	if t.closed || wanted > maxUserBytes {
+		return nil, false
+	}
+	for t.bytes+bytes > maxBytes {
+		largest, held := t.filled.Largest()
+		if held <= int64(wanted) {
+			return evicted, false
+		}
+		victim, _ := t.filled.PopOldest(largest)
+		if victim.unlink() {
+			evicted = append(evicted, victim)
+		}
 	}
 	e.bytes += bytes
 	t.bytes += bytes
 	t.byUser[e.offer.User] += bytes
-	return true
+	return evicted, true
+}
+
+// notifyDiscarded calls Ended for each of entries. The lock of their table must not be held.
+func notifyDiscarded(entries []*Entry) {
+	for _, e := range entries {
+		e.offer.Ended(false)
+	}
 }
 
 // Fill stores value, which must not be empty, for the time ttl. If there is no room, it removes e and
@@ -108,16 +136,31 @@ func (e *Entry) Fill(value []byte, ttl time.Duration) bool {
 	if e == nil {
 		return false
 	}
-	e.table.mu.Lock()
-	stored := e.bytes > 0 && len(value) <= maxValue && e.reserve(len(value))
-	if stored {
-		e.value, e.expiry, e.hidden = value, time.AfterFunc(ttl, e.Remove), false
-	}
-	e.table.mu.Unlock()
+	evicted, stored := e.store(value, ttl)
+	notifyDiscarded(evicted)
 	if !stored {
 		e.Remove()
 	}
 	return stored
+}
+
+func (e *Entry) store(value []byte, ttl time.Duration) (evicted []*Entry, ok bool) {
+	t := e.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e.bytes == 0 || len(value) > maxValue {
+		return nil, false
+	}
+	evicted, ok = e.reserve(len(value))
+	if !ok {
+		return evicted, false
+	}
+	e.value = value
+	e.expiry = time.AfterFunc(ttl, e.Remove)
+	e.hidden = false
+	t.filled.Remove(e.position) // of an earlier value
+	e.position = t.filled.Add(capacity.User(e.offer.User), e, int64(e.bytes))
+	return evicted, true
 }
 
 // SetHidden sets whether queries ignore e while it has no value.
@@ -155,7 +198,9 @@ func (e *Entry) unlink() (notify bool) {
 	if t.byUser[user] -= e.bytes; t.byUser[user] == 0 {
 		delete(t.byUser, user)
 	}
-	t.bytes, e.bytes = t.bytes-e.bytes, 0
+	t.bytes -= e.bytes
+	e.bytes = 0
+	t.filled.Remove(e.position)
 	if e.expiry == nil {
 		return false
 	}

@@ -190,8 +190,11 @@ func (c *Call) finish(m *mcp.Message) exchange.Answer {
 	if cancelled || handed {
 		m = nil
 	}
+	c.classify()
 	if c.detached() {
 		c.s.makeRoom(c.session, m)
+	} else {
+		c.makeRoomInSession(m)
 	}
 	answer := c.stream.finish(m, handed)
 	c.cancel(nil)
@@ -200,76 +203,111 @@ func (c *Call) finish(m *mcp.Message) exchange.Answer {
 	return answer
 }
 
+// classify sets short and delivered, before the response is appended. Short calls are frequent, and their clients
+// rarely reconnect. A call is short only if its stream has carried just the first event, on a connection that is
+// not known to be broken.
+func (c *Call) classify() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	responseOnly := c.opened && c.next <= 1 && c.transport != nil
+	c.short = responseOnly && time.Since(c.startedAt) < shortCall
+	c.delivered = c.short && !c.detached() && !c.clientLeft()
+}
+
+// retention returns how long the events of a classified call stay available for resumption.
+func (c *Call) retention() time.Duration {
+	if c.short {
+		return shortRetentionPeriod
+	}
+	return retentionPeriod
+}
+
+// makeRoomInSession drops results of the call's session until the session can retain the response m, which can be
+// nil. It drops only results that would expire before m.
+func (c *Call) makeRoomInSession(m *mcp.Message) {
+	// Bytes prevents the reuse of a buffer, so call it only if the largest response would not fit.
+	hasRoom := c.shared.Load()+maxStreamBytes <= maxSessionBytes
+	if m == nil || hasRoom || !c.resumable() {
+		return
+	}
+	size := int64(len(m.Bytes())) + streamOverhead
+	until := time.Now().Add(c.retention())
+	sh := c.s.shard(c.session)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	h := sh.hubs[c.session]
+	for h != nil && h.ringBytes.Load()+size > maxSessionBytes {
+		first := h.firstToExpire()
+		if first == nil || first.retainUntil.After(until) {
+			return
+		}
+		h.drop(first.id)
+	}
+}
+
 // removeCall removes a finished call from the calls in flight. It retains the stream if the client
 // may resume it.
 func (s *Sessions) removeCall(c *Call, answered bool) {
 	now := time.Now()
 	sh := s.shard(c.session)
 	sh.mu.Lock()
-	retention, delivered := c.retention(now)
 	s.callStatuses.markFinished(c.session, c.request)
-	if h := sh.hubs[c.session]; h != nil {
+	h := sh.hubs[c.session]
+	if h != nil {
 		delete(h.calls, c.id)
 		h.used = now
-		switch {
-		case retention == 0:
-			c.discard()
-		case c.detached():
-			c.detach()
-			c.retainUntil, h.retained[c.id], h.finished = now.Add(retention), c.stream, append(h.finished, c.id)
-		default:
-			c.detach()
-			h.retainStream(c.stream, now.Add(retention))
-		}
-	} else {
+	}
+	switch {
+	case h == nil || !c.resumable():
 		c.discard()
+	case c.detached():
+		c.detach()
+		h.finished = append(h.finished, c.id)
+		h.retain(c.stream, now.Add(c.retention()))
+	default:
+		c.detach()
+		h.retainStream(c.stream, now.Add(c.retention()))
 	}
 	sh.mu.Unlock()
-	if delivered {
-		s.noteDelivered(c.stream)
-	}
 	s.metrics.calls.Dec()
 	if answered {
 		s.records.drop(c)
 	}
 }
 
-// retention returns how long the events of a finished call stay available for resumption, and whether newer
-// responses can displace them. Short calls are frequent, and their clients rarely reconnect. Their events are
-// therefore retained briefly, and with memory that long calls may need only if the client has missed the response.
-func (c *Call) retention(now time.Time) (period time.Duration, delivered bool) {
-	switch {
-	case !c.resumable():
-		return 0, false
-	case now.Sub(c.startedAt) >= shortCall || !c.responseOnly():
-		return retentionPeriod, false
-	case c.clientLeft():
-		return shortRetentionPeriod, false
-	case c.events.mostlyFree() && c.shared.Load() <= maxSessionBytes/2:
-		return shortRetentionPeriod, true
-	default:
-		return 0, false
-	}
-}
-
 // clientLeft reports whether the client has disconnected, which the stream detects only at its next write.
 func (c *Call) clientLeft() bool {
 	request := capacity.UsageOf(c.ctx)
-	return request != nil && !c.detached() && request.Err() != nil
+	return request != nil && request.Err() != nil
 }
 
 // retainStream retains the events of a finished call until the given time. At the limit, it drops
 // the streams that would expire first.
 func (h *hub) retainStream(st *stream, until time.Time) {
 	for len(h.retained) >= maxRetained {
-		oldest := st
-		for _, other := range h.retained {
-			if oldest == st || other.retainUntil.Before(oldest.retainUntil) {
-				oldest = other
-			}
-		}
-		h.drop(oldest.id)
+		h.drop(h.firstToExpire().id)
 	}
+	h.retain(st, until)
+}
+
+// retain is like retainStream, but has no limit on the number of streams.
+func (h *hub) retain(st *stream, until time.Time) {
+	h.drop(st.id) // a node can hand over a stream twice
 	st.retainUntil = until
 	h.retained[st.id] = st
+	st.events.retain(st)
+}
+
+// firstToExpire returns the retained stream that the sweep would remove first, or nil if there is none.
+func (h *hub) firstToExpire() *stream {
+	var first *stream
+	for _, st := range h.retained {
+		if st.evicted.Load() {
+			return st
+		}
+		if first == nil || st.retainUntil.Before(first.retainUntil) {
+			first = st
+		}
+	}
+	return first
 }

@@ -675,11 +675,13 @@ func newestResponsesAreRetained(t *testing.T, w *world) {
 		}
 		return last
 	}
-	oldest, small, large := finish(256<<10, 1), finish(256<<10, 40), finish(2<<20, 20)
+	oldest := finish(256<<10, 1)
+	large := finish(2<<20, 20)
+	small := finish(256<<10, 40)
 	if oldest.resumable() || !small.resumable() || !large.resumable() {
 		t.Errorf("retained: the oldest %t, the newest small one %t, the newest large one %t", oldest.resumable(), small.resumable(), large.resumable())
 	}
-	if held, limit := n.events.bytes(), n.events.small.limit+n.events.large.limit; held > limit || held < limit-3<<20 {
+	if held, limit := n.events.bytes(), n.events.limit/4; held > limit || held < limit-3<<20 {
 		t.Errorf("%d bytes are retained, want about %d", held, limit)
 	}
 }

@@ -1,7 +1,9 @@
 package session
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -160,19 +162,7 @@ func (r *callRecords) has(c *Call) bool {
 // handOver sends the responses that clients may not have received to another node. The first node
 // that accepts a stream is offered the rest.
 func (s *Sessions) handOver(ctx context.Context) {
-	var list, expiring []*stream // short calls must not displace long ones
-	soon := time.Now().Add(shortRetentionPeriod)
-	s.eachHub(func(h *hub) {
-		for _, st := range h.retained {
-			if st.retainUntil.After(soon) {
-				list = append(list, st)
-			} else {
-				expiring = append(expiring, st)
-			}
-		}
-	})
-	list = append(list, expiring...)
-	list = list[:min(len(list), maxAdopted)]
+	list := s.streamsToHandOver()
 	nodes := s.OtherNodes()
 	handed := 0
 	for _, st := range list {
@@ -194,6 +184,37 @@ func (s *Sessions) handOver(ctx context.Context) {
 	if len(list) > 0 {
 		s.log.Info("streams handed to another node", "streams", len(list), "handed", handed)
 	}
+}
+
+// streamsToHandOver returns at most maxAdopted retained streams. The users take turns, so that one user's results
+// do not exclude those of another. A user's streams that expire last come first.
+func (s *Sessions) streamsToHandOver() []*stream {
+	type candidate struct {
+		stream *stream
+		until  time.Time
+		turn   int
+	}
+	var candidates []candidate
+	s.eachHub(func(h *hub) {
+		for _, st := range h.retained {
+			if !st.evicted.Load() {
+				candidates = append(candidates, candidate{stream: st, until: st.retainUntil})
+			}
+		}
+	})
+	slices.SortFunc(candidates, func(a, b candidate) int { return b.until.Compare(a.until) })
+	turns := make(map[record.Principal]int)
+	for i := range candidates {
+		user := candidates[i].stream.principal
+		candidates[i].turn = turns[user]
+		turns[user]++
+	}
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.turn, b.turn) })
+	list := make([]*stream, min(len(candidates), maxAdopted))
+	for i := range list {
+		list[i] = candidates[i].stream
+	}
+	return list
 }
 
 // handoverRequest returns the request that hands st to another node. It returns false if st has no

@@ -55,10 +55,10 @@ func (sh *sessionShard) hubFor(l *Live) *hub {
 // inUse reports whether the client has a call or GET stream open, which counts as activity.
 func (h *hub) inUse() bool { return h.ttl > 0 && (len(h.calls) > 0 || len(h.listeners) > 0) }
 
-// sweep removes expired streams and takeovers and reports whether the hub can be deleted.
+// sweep removes expired and evicted streams and takeovers, and reports whether the hub can be deleted.
 func (h *hub) sweep(now time.Time) (empty bool) {
 	for id, st := range h.retained {
-		if now.After(st.retainUntil) {
+		if now.After(st.retainUntil) || st.evicted.Load() {
 			h.drop(id)
 		}
 	}

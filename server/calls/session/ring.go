@@ -15,14 +15,15 @@ import (
 )
 
 // Limits on the events retained for resumption. At the stream limit, the oldest events are dropped.
-// At the session, principal or node limit (Config.RingBytes), an event is sent but not retained.
+// At the session, principal or node limit (Config.RingBytes), older results are evicted. If that makes no room,
+// an event is sent but not retained.
 const (
 	maxStreamEvents      = 256
 	maxStreamBytes       = 20 << 20 // room for a 16 MiB response and other events
 	maxSessionBytes      = 40 << 20
 	maxRetained          = 64               // finished calls per session
 	retentionPeriod      = 5 * time.Minute  // retention of a finished call's events
-	shortRetentionPeriod = 30 * time.Second // retention for a short call; see Call.retention
+	shortRetentionPeriod = 30 * time.Second // retention for a short call; see Call.classify
 	readerLease          = 15 * time.Second
 	eventOverhead        = 128 // bytes in addition to the data
 	transientPerLoop     = 128 // events without an ID queued for a reader
@@ -62,6 +63,7 @@ type stream struct {
 
 	sending sync.Mutex
 	reading atomic.Int32 // calls of read in progress
+	evicted atomic.Bool  // the next sweep removes the stream from its hub
 
 	mu                sync.Mutex
 	transport         exchange.Stream // nil if disconnected or a reader has taken over
@@ -78,10 +80,14 @@ type stream struct {
 	finished          bool
 	continuedRemotely bool // finished here; another node continues the call
 	discarded         bool
+	short             bool      // see Call.classify
+	delivered         bool      // the call was short, and its client has probably received the response
 	reader            uint64    // number of the current reader; 0 if none yet
 	attached          uint64    // value of next when the reader attached
 	leased            time.Time // the reader counts as connected until then
 	wake              chan struct{}
+
+	position *capacity.RetainedValue[*stream] // in the events budget, while the stream is retained; guarded by mu
 
 	retainUntil time.Time // set once finished; guarded by the session's shard lock
 }
@@ -187,7 +193,7 @@ func (st *stream) store(e event) {
 	for len(st.ring) >= maxStreamEvents || len(st.ring) > 0 && st.bytes+e.size() > maxStreamBytes {
 		st.dropFirst()
 	}
-	if st.shared.Add(e.size()) > maxSessionBytes || !st.events.add(st, e.size()) {
+	if st.shared.Add(e.size()) > maxSessionBytes || !st.events.addEvicting(st, e.size()) {
 		st.shared.Add(-e.size())
 		st.markLost(&e)
 		return
@@ -279,6 +285,7 @@ func (st *stream) discard() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.discarded = true
+	st.events.forget(st)
 	for i := range st.ring {
 		st.release(&st.ring[i])
 	}
@@ -286,19 +293,19 @@ func (st *stream) discard() {
 	st.signal()
 }
 
+// evict discards a retained stream, unless a client is reading it. It does not need the lock of a shard.
+func (st *stream) evict() {
+	if st.reading.Load() == 0 {
+		st.discard()
+		st.evicted.Store(true)
+	}
+}
+
 // resumable reports whether the client can resume the stream.
 func (st *stream) resumable() bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	return st.idSent && len(st.ring) > 0
-}
-
-// responseOnly reports whether the stream carried only its first event and the response, and its
-// original connection is not known to be broken.
-func (st *stream) responseOnly() bool {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	return st.next <= 2 && st.transport != nil
 }
 
 // disconnect asks the client to reconnect after at least retry and detaches its connection. If a
