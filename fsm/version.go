@@ -25,6 +25,7 @@ var VersionGates = []VersionGate{
 	{ConfirmationsSince, "the confirmation of a user's groups", confirmsGroups},
 	{NamedUsersSince, "a grant to a user without an identity provider", grantsToNamedUser},
 	{LastingReviewsSince, "a review that outlasts its upstream", hasLastingReview},
+	{SandboxWaiversSince, "an upstream that needs a sandbox unless its command waives it", needsSandboxWaiver},
 }
 
 func isSinglePlan(p *Proposal) bool {

@@ -266,9 +266,10 @@ upstreams:
   command_file: ""
   # Sandbox settings for all commands. The sandbox requires Linux 5.19 or later.
   sandbox:
-    # Level for commands that set none. auto: shield, as far as the kernel can enforce
-    # it; mcpraft status reports any gaps. Other values apply as if each command had set
-    # them.
+    # Level for commands that set none. auto: shield; a node that has no sandbox runs
+    # such a command only on a laptop, under mcpraft dev, or for an upstream that an
+    # earlier release stored. Other values, including off, apply as if each command had
+    # set them.
     default: auto
     # Additional files and directories that no sandboxed program can read or write, as
     # absolute paths. The data directory, the configuration, and the secrets that it

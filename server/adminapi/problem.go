@@ -8,8 +8,8 @@ type Problem struct {
 	Level string `cbor:"1,keyasint" json:"level" enum:"fail,unknown,warn,notice"`
 
 	// `cluster`, `disk_space`, `upstream_down`, `upstream_errors`, `upstream_degraded`, `upstream_login`,
-	// `upstream_review`, `upstream_override`, `upstream_files`, `upstream_resources`, `rule_unmatched`, `scim`, `sign_in`, `denials`,
-	// `group_empty`, `claim_absent`, `shared_key` or `token`. Later releases can add kinds.
+	// `upstream_review`, `upstream_override`, `upstream_files`, `upstream_resources`, `upstream_sandbox`, `rule_unmatched`,
+	// `scim`, `sign_in`, `denials`, `group_empty`, `claim_absent`, `shared_key` or `token`. Later releases can add kinds.
 	Kind string `cbor:"2,keyasint" json:"kind"`
 
 	Text     string `cbor:"3,keyasint" json:"text"`
@@ -49,6 +49,7 @@ const (
 	ProblemUpstreamLogin    = "upstream_login"
 	ProblemUpstreamReview   = "upstream_review"
 	ProblemUpstreamOverride = "upstream_override"
+	ProblemUpstreamSandbox  = "upstream_sandbox"
 	ProblemSharedKey        = "shared_key"     // a fixed header that looks like a key accompanies personal accounts
 	ProblemRuleUnmatched    = "rule_unmatched" // a server has renamed or removed the last tool that a rule matched
 	ProblemSCIM             = "scim"           // a change by an identity provider has failed

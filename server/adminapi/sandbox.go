@@ -1,6 +1,10 @@
 package adminapi
 
-import "github.com/mcpraft/mcpraft/fsm/record"
+import (
+	"cmp"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
 
 // A Sandbox describes how one node runs a command.
 type Sandbox struct {
@@ -13,7 +17,7 @@ type Sandbox struct {
 
 // SandboxOf converts an entry of a node's member record.
 func SandboxOf(node string, s record.Sandbox) Sandbox {
-	return Sandbox{Node: node, Command: s.Command, Level: s.Level, Enforced: s.Enforced, Detail: s.Detail}
+	return Sandbox{Node: node, Command: s.Command, Level: s.Level, Enforced: cmp.Or(s.Enforced, s.Level), Detail: s.Detail}
 }
 
 // Complete reports whether the node enforces everything that the command's policy asks for.

@@ -26,6 +26,7 @@ var waitingChanges = []string{
 	"groups that nobody confirms stop granting after seven days",
 	"a tool review outlasts --pin off and the removal of its server, and a rejected tool waits after any change",
 	"new tools of servers that run in their clients are held",
+	"a new stdio server no longer gets require_sandbox: shield in place of its command's default",
 	"dates are right after the clocks were corrected",
 }
 

@@ -253,7 +253,8 @@ func TestDevRunsProgramsInASandboxOnlyOnRequest(t *testing.T) {
 func TestFailoverSkipsANodeWithoutLandlock(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t, "e2e", 3)
-	c.WriteCommands(sandboxCommand(t, "required", "") + sandboxCommand(t, "explicit", "sandbox: {level: strict}"))
+	c.WriteCommands(sandboxCommand(t, "required", "") + sandboxCommand(t, "explicit", "sandbox: {level: strict}") +
+		sandboxCommand(t, "default", "") + sandboxCommand(t, "waived", "sandbox: {level: off}"))
 	self, _ := os.Executable()
 	c.WriteFile("without-landlock", fmt.Sprintf("#!/bin/sh\nexec %s %s %s \"$@\"\n", self, withoutLandlockArg, procs.Binary))
 	weak := c.Nodes[0] // placement prefers the first name
@@ -263,30 +264,42 @@ func TestFailoverSkipsANodeWithoutLandlock(t *testing.T) {
 	}
 	c.StartAll()
 	awaitPrinted(c, "status", "off on n1 (the kernel has no Landlock", "enforced on n2, n3")
-	awaitPrinted(c, "doctor", "n1 runs command required without a sandbox", "n1 cannot run command explicit")
+	awaitPrinted(c, "doctor", "n1 has no sandbox for command required", "n1 cannot run command explicit")
 
 	clustertest.Eventually(t, "the weak node can run processes", func() bool { return strings.Contains(weak.Output.String(), "acquired a lease") })
 
-	// Without a requirement, the default level falls back. A requirement moves the process.
-	c.AddCommand("required", "--failover-timeout", "10s")
-	client := connectSandboxed(c, 0, "required", c.Token)
-	client.ok("signal", strconv.Itoa(weak.PID()))
-	awaitPrinted(c, "upstreams set required --require-sandbox shield --wait 0", "revision")
-	clustertest.Eventually(t, "the process moves to a node with a sandbox", func() bool {
-		_, err := client.Call(t.Context(), "signal", map[string]any{"target": strconv.Itoa(weak.PID())})
-		return err != nil && strings.Contains(err.Error(), "not permitted")
-	})
+	// Only a command that waives the sandbox runs on the weak node.
+	c.AddCommand("waived")
+	connectSandboxed(c, 0, "waived", c.Token).ok("signal", strconv.Itoa(weak.PID()))
 	starts := strings.Count(weak.Output.String(), "process started")
+	c.AddCommand("required", "--failover-timeout", "10s", "--require-sandbox", "shield")
+	c.AddCommand("default", "--failover-timeout", "10s", "--recovery", "takeover")
 	c.AddCommand("explicit", "--recovery", "takeover")
+	client := connectSandboxed(c, 0, "required", c.Token)
+	awaitPrinted(c, "upstreams show default", "cannot run", "the command does not set sandbox: {level: off}")
 	awaitPrinted(c, "upstreams set required --meta owner=team --wait 0", "revision") // retains the requirement
 	client.ok("getenv", "HOME")
 
 	owner := c.Index(c.UpstreamProcess("required").Node)
 	c.Nodes[owner].Kill()
-	for _, alias := range []string{"required", "explicit"} {
+	for _, alias := range []string{"required", "default", "explicit"} {
 		connectSandboxed(c, 0, alias, c.Token).denied("read", filepath.Join(c.Dir, "token"), "permission denied")
 	}
 	if now := strings.Count(weak.Output.String(), "process started"); now != starts {
 		t.Errorf("the node without Landlock started %d more processes", now-starts)
+	}
+
+	// The node that has failed returns with an old kernel, and then the last node with Landlock fails.
+	rebooted := c.Nodes[owner]
+	rebooted.Program = weak.Program
+	c.Start(owner)
+	c.Ready(owner)
+	c.Nodes[len(c.Nodes)-owner].Kill()
+	awaitPrinted(c, "upstreams show default", "no available node can run", "set sandbox: {level: off} in upstreams.commands.default")
+	if stdout, _, code := c.Run("tools", "call", "default__getenv", "target=HOME", "--timeout", "1s"); code == 0 {
+		t.Errorf("a call without a sandbox returned %s", stdout)
+	}
+	if now := strings.Count(weak.Output.String()+rebooted.Output.String(), "process started"); now != starts {
+		t.Errorf("the nodes without Landlock started %d more processes", now-starts)
 	}
 }

@@ -83,7 +83,7 @@ func (c *Commands) Poll() (changed bool) {
 		case slices.Contains(before.sandboxes, s):
 		case s.Level == "":
 			c.log.Warn("this node cannot run a command", "command", name, "reason", s.Detail)
-		case s.Enforced == record.SandboxOff:
+		case s.Level == record.SandboxOff:
 			c.log.Warn("a command's sandbox is not fully enforced", "command", name, "sandbox", s.Level, "reason", s.Detail)
 		}
 	}

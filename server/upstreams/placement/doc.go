@@ -25,7 +25,7 @@
 //     counted from no earlier than the start of the leader's term, or if a newer process has
 //     replaced the holder. A live node loses a claim only at its own request.
 //   - A child or standby goes only to a node that enforces the sandbox level that its upstream
-//     requires.
+//     requires. Without a required level, the command must have a sandbox or waive it (see record.SandboxUnlessWaived).
 //   - A child that has files goes only to the node with those files (see package homes).
 //   - One principal gets at most half of an upstream's children, rounded up.
 //   - If an upstream is configured for standbys, its child has a standby as long as another live

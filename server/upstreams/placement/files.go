@@ -30,8 +30,11 @@ func (t *term) boundMember(view *fsm.View, alias, node string, need record.Requi
 	case err != nil || node == avoid || !t.lives(m):
 		return m, fault.New(fault.Unavailable, "node %s is unavailable", node).After(time.Second)
 	case !need.MetBy(&m):
-		return m, fault.New(fault.Unsupported, "upstream %q: its files are on node %s, which cannot run the command %q", alias, node, need.Command).
-			WithHint("to see why, run: mcpraft doctor")
+		problem := fault.New(fault.Unsupported, "upstream %q: its files are on node %s, which cannot run the command %q", alias, node, need.Command)
+		if sandbox, _ := m.Sandbox(need.Command); sandbox.FellBack() && need.Sandbox == record.SandboxUnlessWaived {
+			return m, problem.WithHint("that node has no sandbox; %s", record.WaiverHint(need.Command))
+		}
+		return m, problem.WithHint("to see why, run: mcpraft doctor")
 	}
 	return m, nil
 }

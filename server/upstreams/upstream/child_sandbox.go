@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/egress"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
@@ -43,8 +44,21 @@ func (up *upstream) runnable() (process.Command, bool) {
 	if !ok {
 		return command, false
 	}
-	plan, err := up.ups.hosting.runner.Plan(&command)
-	return command, err == nil && record.Sandbox{Enforced: string(plan.Enforced)}.Enforces(up.rec.RequireSandbox)
+	return command, up.ups.hosting.checkCommand(&up.rec, &command) == nil
+}
+
+// checkCommand returns why this node must not start command for u, or nil.
+func (h *Hosting) checkCommand(u *record.Upstream, command *process.Command) error {
+	plan, err := h.runner.Plan(command)
+	if err != nil {
+		return fault.New(fault.Invalid, "%v", err)
+	}
+	sandbox := record.Sandbox{Command: u.Command, Level: string(plan.Level), Enforced: string(plan.Enforced), Detail: plan.Detail()}
+	if sandbox.Enforces(u.RequireSandbox) {
+		return nil
+	}
+	self := record.Member{Node: h.self, Commands: []string{u.Command}, Sandboxes: []record.Sandbox{sandbox}}
+	return record.Requirement{Command: u.Command, Sandbox: u.RequireSandbox}.SandboxError([]record.Member{self}, false)
 }
 
 // cannotStart reports whether the slot has no process, and this node cannot start one. The claim should then go

@@ -57,8 +57,8 @@ func (u *Upstreams) TryProcess(ctx context.Context, rec record.Upstream, command
 	if err != nil {
 		return err
 	}
-	if _, err := u.hosting.runner.Plan(&command); err != nil {
-		return fault.New(fault.Invalid, "%v", err)
+	if err := u.hosting.checkCommand(&rec, &command); err != nil {
+		return err
 	}
 	watch(&client.children.table.Slot(up.claimName(up.childKey(&Caller{Principal: record.Catalog, Modern: true}))).Log)
 

@@ -13,7 +13,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
-const sandboxAdvice = "see docs/guides/sandbox.md"
+const (
+	sandboxAdvice = "see docs/guides/sandbox.md"
+	waiverAdvice  = "except on a laptop or under mcpraft dev, a new upstream runs there only if the command sets " + record.SandboxWaiver + "; " + sandboxAdvice
+)
 
 // checkSandbox reports what the node enforces. It asks a running node if it can, because a service
 // manager can restrict the node more than this process.
@@ -67,7 +70,7 @@ func (e *Section) sandbox(subject string, s *adminapi.SandboxStatus) {
 		case c.Level == "":
 			e.fail(sandboxAdvice, "%s cannot run command %s: %s", subject, c.Command, c.Detail)
 		case c.Level == record.SandboxOff && !c.Complete():
-			e.warn(sandboxAdvice, "%s runs command %s without a sandbox: %s", subject, c.Command, c.Detail)
+			e.warn(waiverAdvice, "%s has no sandbox for command %s: %s", subject, c.Command, c.Detail)
 		case !c.Complete():
 			e.warn(sandboxAdvice, "%s enforces level %s only partly for command %s: %s", subject, c.Level, c.Command, c.Detail)
 		case c.Level != record.SandboxOff && signalGap(s) != "":

@@ -96,10 +96,11 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 	if u.Metadata, err = restoreMetadata(u.Metadata, old.Metadata); err != nil {
 		return none, err
 	}
-	if u.RequireSandbox, err = requiredSandbox(ctx, c, r); err != nil {
+	if u.RequireSandbox, err = requiredSandbox(ctx, c, r, &old); err != nil {
 		return none, err
 	}
-	if err := runnable(ctx, c, r, u.RequireSandbox); objects.DocumentPlanOf(c) != nil && fault.Of(err) == fault.Unsupported {
+	err = explainImpliedLevel(runnable(ctx, c, r, u.RequireSandbox), r, &u, &old)
+	if objects.DocumentPlanOf(c) != nil && fault.Of(err) == fault.Unsupported {
 		objects.PlanOf(c).Warn("upstream %s: %s", r.Alias, fault.As(err).Message) // the nodes' configuration can change later
 	} else if err != nil {
 		return none, err
@@ -123,6 +124,9 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 func upstreamRecord(r *adminapi.PutUpstreamRequest) (none record.Upstream, err error) {
 	if r.RequestTimeout < 0 || r.Failover < 0 || r.Pool.KeepAlive < 0 || r.Pool.Timeout < 0 || r.HealthCheck.Interval < 0 || r.HealthCheck.Timeout < 0 {
 		return none, fault.New(fault.Invalid, "invalid upstream: durations must not be negative")
+	}
+	if r.RequireSandbox == record.SandboxUnlessWaived { // only the node sets it
+		return none, fault.InvalidValue("require_sandbox", "%q: must be off, shield or strict", r.RequireSandbox)
 	}
 	u := r.Record(r.Alias)
 	if u.ProtocolVersion, err = pinnedVersion(r); err == nil {
@@ -244,7 +248,7 @@ func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view
 	if shown.Dependents.Accounts, err = hasOwnAccounts(view, u); err != nil {
 		return err
 	}
-	if shown.Sandboxes, err = sandboxesOf(view, u.Command); err != nil {
+	if shown.Sandboxes, err = sandboxesOf(view, u); err != nil {
 		return err
 	}
 	if shown.Installation, err = installationOf(view, u); err != nil {

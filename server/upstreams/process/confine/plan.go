@@ -36,7 +36,7 @@ func (s Support) SignalGap() string {
 // A Plan describes how a machine runs a policy.
 type Plan struct {
 	Level    Level    // the level that is applied
-	Enforced Level    // the highest level whose file and network restrictions all hold
+	Enforced Level    // the highest level whose file and network restrictions all hold; "" if an Exempt policy gets no sandbox
 	Gaps     []string // why Enforced is lower than the policy's level
 
 	SignalGap string // why the program can signal other processes; it does not lower Enforced
@@ -59,6 +59,8 @@ func (s Support) plan(p *Policy) (Plan, error) {
 	switch {
 	case s.ABI < abiScopes && p.RequireSignalScoping:
 		return Plan{}, fmt.Errorf("cannot block signals: %s; to accept that, remove sandbox.require_signal_scoping", cmp.Or(s.Problem, s.SignalGap()))
+	case s.ABI < abiMin && p.Optional && p.Exempt:
+		return Plan{Level: Off, Gaps: []string{s.Problem}}, nil
 	case s.ABI < abiMin && p.Optional:
 		return Plan{Level: Off, Enforced: Off, Gaps: []string{s.Problem}}, nil
 	case s.ABI < abiMin && p.Untrusted:

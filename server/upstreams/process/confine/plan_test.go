@@ -22,6 +22,8 @@ func TestAPolicyIsNeverWeakenedSilently(t *testing.T) {
 		{full, Policy{Level: Strict, Network: Proxied}, Strict, Strict, ""},
 		{full, Policy{Level: Strict, Network: Observed}, Strict, Shield, "observe"},
 		{none, Policy{Level: Shield, Optional: true}, Off, Off, "no Landlock"},
+		{none, Policy{Level: Shield, Optional: true, Exempt: true}, Off, "", "no Landlock"},
+		{none, Policy{Level: Shield, Exempt: true}, "", "", "no Landlock"},
 		{none, Policy{Level: Shield}, "", "", "no Landlock"},
 		{none, Policy{Level: Strict, AllowPartial: true}, "", "", "no Landlock"},
 		{old, Policy{Level: Shield, Optional: true}, Shield, Shield, "signal"},

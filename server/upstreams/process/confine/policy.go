@@ -33,6 +33,7 @@ const (
 type Policy struct {
 	Level        Level
 	Optional     bool // run with whatever the machine can enforce, even nothing
+	Exempt       bool // with Optional: the machine is its user's own, so running without a sandbox needs no waiver
 	AllowPartial bool // run even if the machine cannot fully enforce a list of hosts
 	Protected    Protected
 

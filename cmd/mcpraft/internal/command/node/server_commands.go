@@ -94,7 +94,9 @@ func (b *commandSet) load(fromFile map[string]config.Command) {
 	for name, c := range b.all {
 		c.Pass, c.PassRoots = slices.Concat(b.pass, c.Pass), c.PassRoots || sameMachine
 		c.Sandbox.Optional = c.Sandbox.Optional || personal && c.Sandbox.Untrusted // their user can run any program
-		if c.SharedDisk = personal; node.Node.Laptop {
+		c.Sandbox.Exempt = personal
+		c.SharedDisk = personal
+		if node.Node.Laptop {
 			c.Pass = append(c.Pass, "HOME")
 		}
 		b.all[name] = c
