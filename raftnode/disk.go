@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 )
@@ -28,7 +29,8 @@ const (
 	ballastPercent    = 10        // at or above this, the ballast file is recreated
 	largeDisk         = 100 << 30 // bytes
 
-	diskInterval = time.Second // between checks
+	diskInterval = time.Second      // between checks
+	ballastRetry = 10 * time.Minute // after a failed creation, which briefly takes all of a quota
 )
 
 // FreeDisk returns the free space on dir's file system, in bytes and as the percentage that a node
@@ -66,7 +68,9 @@ type disk struct {
 	now     atomic.Int32
 	scarce  atomic.Bool // see DiskWarning
 
-	noRoom bool // the last call of balance found no room to recreate the ballast; only watchDisk uses it
+	// Only watchDisk uses these fields.
+	noRoom   bool      // the last call of balance found no room to recreate the ballast
+	nextFill time.Time // the ballast is not created before this time
 }
 
 // DiskWarning returns a message if the disk is filling up but the node still accepts everything, and otherwise "".
@@ -125,13 +129,28 @@ func (d *disk) releaseBallastIfFull() error {
 	return removeIfExists(d.fs, d.fs.PathJoin(d.dir, ballastFile))
 }
 
-// explain adds a hint to the startup error err if it was caused by a full disk.
-func (d *disk) explain(err error) error {
-	if !errors.Is(err, syscall.ENOSPC) {
+// releaseBallast deletes the ballast file after a write has found the disk full, and reports whether there
+// was one. The free space does not predict that failure if inodes or a quota are used up.
+func (d *disk) releaseBallast() bool {
+	return d.fs.Remove(d.fs.PathJoin(d.dir, ballastFile)) == nil
+}
+
+// ExplainFullDisk adds a hint to err, which ends the process, if the disk of the data directory dir is full.
+// It returns any other error unchanged.
+func ExplainFullDisk(dir string, err error) error {
+	if !durable.IsFull(err) {
 		return err
 	}
-	return fault.New(fault.Unavailable, "the disk is full: %w", err).
-		WithHint("free up space on the file system of %s and restart the node; the reserve file %s has already been deleted", d.dir, ballastFile)
+	step := "free up space on the file system of %s and restart the node; df -h and df -i show whether blocks or inodes are used up"
+	if errors.Is(err, syscall.EDQUOT) {
+		step = "free up space on the file system of %s or raise its quota, and restart the node"
+	}
+	explained := fault.New(fault.Unavailable, "the disk is full: %w", err).
+		WithHint(step+"; delete no file of the node's log or state", dir)
+	if fault.As(err).Hint == explained.Hint {
+		return err
+	}
+	return explained
 }
 
 // watchDisk monitors free space and reacts to it until ctx is done.
@@ -190,7 +209,7 @@ func (d *disk) balance(level diskLevel, percent float64) error {
 	if level == diskCritical {
 		return removeIfExists(d.fs, path)
 	}
-	if percent < ballastPercent {
+	if percent < ballastPercent || time.Now().Before(d.nextFill) {
 		return nil
 	}
 	if _, err := d.fs.Stat(path); !errors.Is(err, os.ErrNotExist) {
@@ -198,10 +217,15 @@ func (d *disk) balance(level diskLevel, percent float64) error {
 	}
 	free, total, err := d.free()
 	left := freePercent(free-min(free, uint64(d.ballast)), total, cmp.Or(d.basis, largeDisk))
-	if d.noRoom = err != nil || levelAt(left-hysteresisPercent) != diskOK; d.noRoom {
+	d.noRoom = err != nil || levelAt(left-hysteresisPercent) != diskOK
+	if d.noRoom {
 		return nil
 	}
-	return d.fill(path)
+	if err := d.fill(path); err != nil {
+		d.nextFill = time.Now().Add(ballastRetry)
+		return err
+	}
+	return nil
 }
 
 // fill creates the ballast file. It writes every block, because deleting a sparse file would free

@@ -489,3 +489,37 @@ func TestDiskWarningPrecedesTheFirstLevel(t *testing.T) {
 		}
 	}
 }
+
+// The free space shows neither a quota nor a lack of inodes.
+func TestNodeAtItsQuotaStartsInThePlaceOfItsBallast(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		full, hopeless := false, false
+		c := newCluster(t, func(c *Config) {
+			c.BallastBytes = 1 << 20
+			open, fs := c.OpenLog, c.FS
+			c.OpenLog = func(dir string) (logstore.Base, error) {
+				_, err := fs.Stat("data/" + ballastFile)
+				if full && err == nil || hopeless {
+					return nil, syscall.EDQUOT
+				}
+				return open(dir)
+			}
+		})
+		defer c.closeAll()
+		h := c.host("n1")
+		h.start(1)
+		c.ready("n1")
+		h.put("a")
+		c.eventually("a ballast", func() bool { _, err := h.fs.Stat("data/" + ballastFile); return err == nil })
+		h.close()
+		full = true
+		h.start(1)
+		h.mustHave("a", ReadOptions{Mode: Any})
+		h.close()
+		hopeless = true
+		err := h.tryStart(1)
+		if hint := fault.As(err).Hint; !strings.Contains(hint, "raise its quota") {
+			t.Errorf("a start without any room: %v, hint %q", err, hint)
+		}
+	})
+}

@@ -115,7 +115,7 @@ func lockDir(fs vfs.FS, dir string) (io.Closer, error) {
 	switch {
 	case errors.Is(err, os.ErrPermission):
 		return nil, ForeignDirectory(dir, err)
-	case errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.ENOSPC):
+	case errors.Is(err, syscall.EROFS) || durable.IsFull(err):
 		return nil, fault.New(fault.Conflict, "cannot write to the data directory %s: %w", dir, err).WithHint("mount a writable volume with free space there")
 	case err != nil:
 		return nil, fault.New(fault.Conflict, "data directory %s is in use by another process: %w", dir, err).

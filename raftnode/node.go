@@ -111,6 +111,28 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 		return nil, fault.New(fault.Invalid, "node configuration: %w", err)
 	}
 	c = c.withDefaults()
+	n := newNode(c)
+	defer context.AfterFunc(ctx, func() { n.stalls.stopping.Store(true) })()
+	err := n.open(ctx)
+	if durable.IsFull(err) && n.disk.releaseBallast() && load(&n.health.failed) == nil {
+		_ = n.closeStores() // the second attempt reports what still fails
+		err = n.reopen(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(ExplainFullDisk(n.cfg.Dir, err), n.closeStores())
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, errors.Join(err, n.closeStores())
+	}
+	if err := n.startLinks(); err != nil {
+		return nil, errors.Join(ExplainFullDisk(n.cfg.Dir, err), n.closeStores())
+	}
+	n.startLoops()
+	return n, nil
+}
+
+// newNode returns a node whose stores are not open.
+func newNode(c Config) *Node {
 	n := &Node{
 		cfg: c, log: c.Logger, metrics: c.Metrics,
 		alarms: newAlarms(c.Logger, c.Metrics), discovery: newDiscovery(c.Join),
@@ -127,18 +149,16 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 	}
 	n.servingTasks.failed = n.leaderTasks.failed
 	n.confirm = newConfirmer(func(ctx context.Context) (uint64, error) { return n.readIndex(ctx, false) })
-	defer context.AfterFunc(ctx, func() { n.stalls.stopping.Store(true) })()
-	if err := n.open(ctx); err != nil {
-		return nil, errors.Join(n.disk.explain(err), n.closeStores())
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, errors.Join(err, n.closeStores())
-	}
-	if err := n.startLinks(); err != nil {
-		return nil, errors.Join(err, n.closeStores())
-	}
-	n.startLoops()
-	return n, nil
+	return n
+}
+
+// reopen is like open, after closeStores.
+func (n *Node) reopen(ctx context.Context) error {
+	n.ident = nil
+	n.keys = nil
+	n.fsm = nil
+	n.store = nil
+	return n.open(ctx)
 }
 
 // open opens the on-disk stores and checks that they are consistent with each other.
@@ -156,9 +176,10 @@ func (n *Node) open(ctx context.Context) (err error) {
 	data := dataFS(c.FS, n.keys)
 	if n.fsm, err = fsm.Open(c.FS.PathJoin(c.Dir, stateDir), fsm.Options{
 		FS: data, CacheBytes: c.CacheBytes, MemTableBytes: c.MemTableBytes,
-		Fatal:   n.fatal,
-		Notice:  func(text string) { n.log.Warn("state machine", "notice", text) },
-		Changed: n.watchers.notify,
+		Fatal:    n.fatal,
+		Notice:   func(text string) { n.log.Warn("state machine", "notice", text) },
+		Changed:  n.watchers.notify,
+		MakeRoom: func() { n.disk.releaseBallast() },
 	}); err != nil {
 		return err
 	}
@@ -410,6 +431,10 @@ func (n *Node) restartRaft() error {
 // fatal handles an error that requires the process to exit. It may be called from any goroutine,
 // including Raft's, and does not wait for other goroutines.
 func (n *Node) fatal(err error) {
+	if durable.IsFull(err) {
+		n.disk.releaseBallast() // for the next start
+		err = ExplainFullDisk(n.cfg.Dir, err)
+	}
 	if !n.health.failed.CompareAndSwap(nil, &err) {
 		return
 	}

@@ -31,6 +31,9 @@ func OpenBolt(path string) (Base, error) {
 	_, err := os.Stat(path)
 	created := errors.Is(err, os.ErrNotExist)
 	b, err := openBolt(path, false)
+	if created && durable.IsFull(err) {
+		_ = os.Remove(path) // the next start would report the partial file as damaged
+	}
 	if err != nil {
 		return nil, err
 	}
