@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -71,11 +72,14 @@ signal stops it immediately. SIGHUP reloads the configuration, like "config relo
 func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bool, manager systemd.Socket) error {
 	ctx, reloads, stopHangups := watchHangups(ctx)
 	defer stopHangups()
-	c, loaded, err := Configure(a, flags)
+	out := &logWriter{out: a.Stderr}
+	defer out.await(finalLogWait)
+	c, loaded, err := configure(a, flags, out)
 	if err != nil {
 		return err
 	}
 	log := c.Logger
+	out.reportTo(log)
 	a.Log = log
 	if anew {
 		c.Node.MayFound = nil
@@ -89,7 +93,7 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 	manager.Status("starting: opening " + loaded.Config.Node.DataDir)
 	s, err := server.New(ctx, c)
 	if err != nil {
-		return err
+		return raftnode.ExplainFullDisk(c.Node.Dir, err)
 	}
 	manager.Ready("not ready: the ports are open")
 	waiting, stop := context.WithCancel(ctx)
@@ -124,6 +128,11 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 // Configure loads the configuration that flags describe, reads its secrets and opens its ports. The
 // node logs to the standard error of a. On error, no port is left open.
 func Configure(a *cli.App, flags *nodeconf.ConfigFlags) (server.Config, *config.Loaded, error) {
+	return configure(a, flags, a.Stderr)
+}
+
+// configure is like Configure, for a node that logs to out.
+func configure(a *cli.App, flags *nodeconf.ConfigFlags, out io.Writer) (server.Config, *config.Loaded, error) {
 	loaded, err := flags.Load(a)
 	if err != nil {
 		return server.Config{}, nil, err
@@ -140,7 +149,7 @@ func Configure(a *cli.App, flags *nodeconf.ConfigFlags) (server.Config, *config.
 	lines := logbuffer.New(adminapi.MaxNodeLogLines, maxLogBytes)
 	level := new(slog.LevelVar)
 	level.Set(logLevel(&loaded.Config))
-	log := logger(a, &loaded.Config, level, lines)
+	log := logger(a, out, &loaded.Config, level, lines)
 	if loaded.Config.Encryption.Mode != "" {
 		if err := nodeconf.ForbidCoreDumps(); err != nil {
 			log.Warn("cannot disable core dumps; a core dump would contain the data keys", "err", err)
@@ -162,12 +171,13 @@ func Configure(a *cli.App, flags *nodeconf.ConfigFlags) (server.Config, *config.
 // maxLogBytes limits the recent log that a node retains for the admin API.
 const maxLogBytes = 1 << 20
 
-// logger returns a logger that writes to standard error in the configured format, and to lines.
-func logger(a *cli.App, c *config.Config, level slog.Leveler, lines *logbuffer.Lines) *slog.Logger {
+// logger returns a logger that writes to out in the configured format, and to lines. out leads to the
+// standard error of a.
+func logger(a *cli.App, out io.Writer, c *config.Config, level slog.Leveler, lines *logbuffer.Lines) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
-	var handler slog.Handler = slog.NewJSONHandler(safetext.JSONWriter{To: a.Stderr}, options)
+	var handler slog.Handler = slog.NewJSONHandler(safetext.JSONWriter{To: out}, options)
 	if c.Log.Format == "text" || c.Log.Format == "auto" && cli.IsTerminal(a.Stderr) {
-		handler = slog.NewTextHandler(a.Stderr, options)
+		handler = slog.NewTextHandler(out, options)
 	}
 	return slog.New(redact.Handler(trace.Handler(lines.Handler(handler)))).With("self", c.Node.Name) // log lines use "node" for the peer
 }
