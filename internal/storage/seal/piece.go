@@ -28,6 +28,12 @@ func (k Key) PieceCipher(purpose string, salt []byte) (*PieceCipher, error) {
 	return &PieceCipher{a}, err
 }
 
+// NewPieceCipher derives an AES-GCM cipher for the given purpose from a random secret that the caller stores.
+func NewPieceCipher(secret []byte, purpose string) (*PieceCipher, error) {
+	key := Key{cipher: AESGCM, secret: func() []byte { return secret }}
+	return key.PieceCipher(purpose, nil)
+}
+
 // Seal appends nonce, ciphertext and tag to dst, which must not overlap plaintext.
 func (c *PieceCipher) Seal(dst, plaintext, aad []byte) []byte {
 	if c.aead.NonceSize() == 0 { // the AEAD generates the nonce

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
 
 // A call that can change something has an entry in the file of running calls, from before it is sent until
@@ -25,27 +26,37 @@ var changing = map[action]bool{
 
 // enter adds n to the file of running calls, if n can change something and the settings record it. It
 // includes read-only tools, because only their server vouches for that hint.
-func (l *Log) enter(n *rawEvent, r *rules) (err error) {
+func (l *Log) enter(n *rawEvent, r *rules) error {
 	q := n.request
-	if n.action.kind != record.PatternTool && !changing[n.action] || r.of(&q.Caller, n.on()).Level == record.AuditNone {
+	canChange := n.action.kind == record.PatternTool || changing[n.action]
+	if !canChange || r.of(&q.Caller, n.on()).Level == record.AuditNone {
 		return nil
 	}
 	row := n.identity(q)
-	d := &row.Details
-	d.Outcome, d.Error, d.Cause, d.Endpoint = exchange.Lost.String(), fault.OutcomeUnknown.String(), callcause.NodeLost, safetext.Truncate(q.Path(), maxEndpoint, "…")
+	details := &row.Details
+	details.Outcome = exchange.Lost.String()
+	details.Error = fault.OutcomeUnknown.String()
+	details.Cause = callcause.NodeLost
+	details.Endpoint = safetext.Truncate(q.Path(), maxEndpoint, "…")
 	if q.Session != "" {
-		d.Session = l.redactor.HashSession(q.Session)
+		details.Session = l.redactor.HashSession(q.Session)
 	}
-	if n.entry, err = l.file.Add(&row); err != nil && !r.Drop {
+	if r.Drop {
+		n.entry, _ = l.file.Add(&row, 0) // the settings allow a call without an entry
+		return nil
+	}
+	entry, err := l.file.Add(&row, saveLimit)
+	if err != nil {
 		return notRecordedError("%v", err)
 	}
+	n.entry = entry
 	return nil
 }
 
 // recoverCalls opens the file of running calls, and queues the events that an earlier process did not write.
 func (l *Log) recoverCalls() {
 	latest, _ := l.latestChain() // Run reports disk errors
-	file, left := l.c.Disk.OpenRunning(l.dir, chainOf(l.c.Self, latest))
+	file, left := l.c.Disk.OpenRunning(l.dir, chainOf(l.c.Self, latest), auditstore.SpillDir())
 	l.file = file
 	for _, u := range left {
 		if u.Row == nil {

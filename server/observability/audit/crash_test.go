@@ -271,6 +271,7 @@ func BenchmarkMessage(b *testing.B) {
 			m.Message, m.Role = mcp.Request(m.ID(), c.method, m.Params()), "sales"
 			m.Request.ID, m.Request.Agent, m.Request.Alias = "5c1f0a9be27d4c31-1234567", "example-agent/2.1.0 (linux; x64) mcp-sdk/1.24.0", "crm"
 			var spare []rawEvent
+			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				m.Noted = nil
 				if err := l.Before(b.Context(), m); err != nil {

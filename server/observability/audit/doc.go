@@ -11,12 +11,13 @@
 //
 // # Guarantees
 //
-//   - Recording an event never waits for a disk write, unless the settings require a call to be
+//   - Recording an event never waits for a sync, unless the settings require a call to be
 //     recorded before it is sent.
 //   - An event reaches the operating system within 10 ms, and then survives a process crash. It
 //     reaches the disk within one second and another node within two.
-//   - A call that can change something is in a mapped file before it is sent. If the process crashes
-//     before the call's event is written, the next process records the call as lost.
+//   - A call that can change something is in the file of running calls before it is sent. If the
+//     process crashes before the call's event is written, the next process records the call as lost.
+//     While the disk does not respond, the entry is in a spill file, or the call is rejected.
 //   - Events that occur before the settings are known, at startup or while a new cluster is seeded,
 //     are queued and then recorded according to those settings.
 //   - Events that cannot be written are counted, and the next event reports the count. No event is

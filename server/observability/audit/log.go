@@ -351,6 +351,10 @@ func (l *Log) seal(ctx context.Context) {
 
 // Flush seals the events recorded so far into a block, which makes them readable.
 func (l *Log) Flush() error {
+	now := time.Now()
+	if max(l.writing.running(now), l.sealing.running(now)) > diskTimeout {
+		return errStalled // a search needs its time for the blocks that it can read
+	}
 	timer := time.NewTimer(diskTimeout)
 	defer timer.Stop()
 	done := make(chan error, 1)
@@ -379,11 +383,12 @@ func (l *Log) sealNow() error {
 		return nil
 	}
 	var blocks []*auditstore.Block
+	failedBefore := l.sealing.err.Load() != nil
 	err := l.sealing.do(func() (err error) {
 		blocks, err = c.Seal()
 		return err
 	})
-	if err != nil {
+	if err != nil && !failedBefore { // the alarm lasts as long as the failure
 		l.log.Warn("cannot write audit events to disk yet", "err", err)
 	}
 	if len(blocks) > 0 {

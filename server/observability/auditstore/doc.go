@@ -11,7 +11,8 @@
 //
 //   - Events accepted by Append survive a process crash. Blocks returned by Seal survive a power
 //     failure.
-//   - An entry that [Running] accepts survives a process crash until it is released.
+//   - An entry that [Running] accepts survives a process crash until it is released, also if
+//     the disk is frozen.
 //   - Modifying, adding, removing or moving an event is detected, because it changes the hash of
 //     its block and of every later block. Rewriting all of those blocks is detected by an anchor,
 //     which records the hash that a block had.

@@ -2,206 +2,230 @@ package auditstore
 
 import (
 	"errors"
-	"io/fs"
+	"fmt"
 	"os"
-	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"sync"
-	"syscall"
-
-	"github.com/mcpraft/mcpraft/internal/storage/durable"
+	"time"
 )
 
-// Running is the file of calls that have no event in a chain yet (docs/format/audit-running.md). The file
-// is mapped into memory, so an entry survives a process crash without a system call. Running is safe for
-// concurrent use.
+// Running is the file of calls that have no event in a chain yet (docs/format/audit-running.md). It is safe
+// for concurrent use.
+//
+// Callers change a copy of the file in memory, and one goroutine writes their changes in batches. A disk that
+// does not respond therefore blocks one thread. The file must not be mapped: a page fault on a frozen file
+// system cannot be preempted, so the next garbage collection would stop every goroutine.
 type Running struct {
 	disk Disk
 	path string
 
-	reserving sync.Mutex // serializes Reserve, which can wait for the disk
+	reserving sync.Mutex // serializes Reserve and Close
 
-	mu       sync.Mutex
-	file     []byte // the mapping, or nil; replaced under both locks
-	free     []Entry
-	released []Entry // slots that are not cleared yet
-	counted  uint32  // calls without a slot
-	buf      []byte
+	mu      sync.Mutex
+	changed sync.Cond // broadcast after each batch, and periodically during a slow batch
+	image   []byte    // the file up to the highest slot that was ever used
+	free    []Entry
+	counted uint32 // calls without a slot
+	buf     []byte
+	err     error // why the file cannot be written; only Reserve clears it
+
+	// Batches are numbered from 1. A change belongs to the batch started+1.
+	started, written uint64
+	dirty            []Entry // the changed slots of that batch
+	isDirty          [1 + runningSlots]bool
+	nextFile         *os.File // replaces file in that batch
+
+	writing   bool // the writer is running
+	batchTime time.Time
+	writer    func() // writeBatches, stored so that a start does not allocate
+	timer     *time.Timer
+	timerSet  bool
+
+	// Only the writer uses these fields while it runs.
+	file  writableFile
+	batch batch
+
+	spill      *spill // nil if the node has no place for one
+	spillReady bool   // the file on disk names spill
+	spillUntil uint64 // the last batch with an entry that relies on spill
+	oldSpill   *spill // of the previous process, until the file has its entries
 }
 
 // An Entry is a call's place in the file. A positive value is a slot, and -n stands for n calls that are
 // only counted. Zero means no entry.
 type Entry int32
 
+// spillAfter is how long a batch can take before entries go to the spill file.
+const spillAfter = 100 * time.Millisecond
+
+var errRunningFile = errors.New("cannot write the file of running calls")
+
 // Add stores the event that reports a call if the process crashes before Release. If all slots are in
-// use, Add only counts the call.
-func (r *Running) Add(row *Row) (Entry, error) {
+// use, Add only counts the call. If the disk does not respond, Add uses the spill file. Without a spill
+// file, it fails once a write has taken longer than limit.
+func (r *Running) Add(row *Row, limit time.Duration) (Entry, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.buf = row.appendForSlot(r.buf[:0])
-	last := len(r.free) - 1
-	if last < 0 || len(r.buf) > maxSlotRow {
-		if err := r.modify(func() { putCount(r.file, r.counted+1) }); err != nil {
-			return 0, err
-		}
-		r.counted++
-		return -1, nil
+	if r.err != nil {
+		return 0, errRunningFile
 	}
-	e, encoded := r.free[last], len(r.buf)
-	var err error
-	if r.buf, err = r.disk.appendFramed(r.buf, r.buf); err != nil {
+	entry, err := r.insert(row)
+	if err != nil {
 		return 0, err
 	}
-	if err := r.modify(func() { fillSlot(slotOf(r.file, e), r.buf[encoded:]) }); err != nil {
+	err = r.record(entry)
+	if err == nil {
+		err = r.awaitStored(limit)
+	}
+	if err != nil {
+		r.remove(entry)
 		return 0, err
 	}
-	r.free = r.free[:last]
-	return e, nil
+	return entry, nil
 }
 
-// Release removes entries. If the file cannot be modified, Reserve retries and reports the error.
+// insert adds row to the image.
+func (r *Running) insert(row *Row) (Entry, error) {
+	r.buf = row.appendForSlot(r.buf[:0])
+	encoded := len(r.buf)
+	last := len(r.free) - 1
+	if last < 0 || encoded > maxSlotRow {
+		r.counted++
+		putCount(r.image, r.counted)
+		return -1, nil
+	}
+	var err error
+	r.buf, err = r.disk.appendFramed(r.buf, r.buf)
+	if err != nil {
+		return 0, err
+	}
+	entry := r.free[last]
+	r.free = r.free[:last]
+	missing := (int(entry)+1)*slotBytes - len(r.image)
+	if missing > 0 {
+		r.image = append(r.image, make([]byte, missing)...)
+	}
+	copy(slotOf(r.image, entry), r.buf[encoded:])
+	return entry, nil
+}
+
+// remove removes entry from the image, and schedules the write.
+func (r *Running) remove(entry Entry) {
+	if entry > 0 {
+		clear(slotOf(r.image, entry))
+		r.free = append(r.free, entry)
+	} else {
+		r.counted -= uint32(-entry)
+		putCount(r.image, r.counted)
+	}
+	_ = r.record(entry) // the spill file already has space for the slot
+}
+
+// record schedules the write of entry's slot, or of the header if entry has no slot. It updates an open
+// spill file immediately, because a recovery prefers that file.
+func (r *Running) record(entry Entry) error {
+	slot := max(entry, headerSlot)
+	r.markDirty(slot)
+	r.startWriter()
+	if !r.spill.isOpen() {
+		return nil
+	}
+	return r.spill.put(slot, slotOf(r.image, slot))
+}
+
+// awaitStored waits until the changes so far survive a crash of the process.
+func (r *Running) awaitStored(limit time.Duration) error {
+	own := r.started + 1
+	for r.written < own {
+		if r.err != nil {
+			return errRunningFile
+		}
+		took := time.Since(r.batchTime)
+		if took >= spillAfter && r.useSpill() {
+			r.spillUntil = max(r.spillUntil, own)
+			return nil
+		}
+		if took >= max(limit, spillAfter) {
+			return fmt.Errorf("the disk of the data directory has not responded for %v, as during a freeze for a backup", took.Round(time.Second))
+		}
+		r.changed.Wait()
+	}
+	return nil
+}
+
+// useSpill reports whether the spill file has all entries. It creates the file if necessary.
+func (r *Running) useSpill() bool {
+	if !r.spillReady {
+		return false
+	}
+	return r.spill.isOpen() || r.spill.create(r.image) == nil
+}
+
+// Release removes entries, without waiting for the disk. If the file cannot be written, Reserve retries and
+// reports the error.
 func (r *Running) Release(entries ...Entry) {
 	if !slices.ContainsFunc(entries, func(e Entry) bool { return e != 0 }) {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, e := range entries {
-		if e > 0 {
-			r.released = append(r.released, e)
-		} else {
-			r.counted -= uint32(-e)
+	for _, entry := range entries {
+		if entry != 0 {
+			r.remove(entry)
 		}
 	}
-	_ = r.clearReleased()
-}
-
-func (r *Running) clearReleased() error {
-	return r.modify(func() {
-		putCount(r.file, r.counted)
-		for _, e := range r.released {
-			clearSlot(slotOf(r.file, e))
-		}
-		r.free, r.released = append(r.free, r.released...), r.released[:0]
-	})
 }
 
 // Checkpoint records that the events of a chain up to last have had their entries released.
 func (r *Running) Checkpoint(chain string, last uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.released) == 0 {
-		_ = r.modify(func() { putCheckpoint(r.file, chain, last) }) // an older checkpoint is still true
-	}
-}
-
-var errRunningFile = errors.New("cannot write the file of running calls")
-
-// modify calls f, which writes to the mapping. The kernel raises SIGBUS if it cannot provide a page, as on
-// a full copy-on-write file system, and modify turns that signal into an error.
-func (r *Running) modify(f func()) (err error) {
-	if r.file == nil {
-		return errRunningFile
-	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		switch p := recover().(type) {
-		case nil:
-		case interface{ Addr() uintptr }:
-			err = errRunningFile
-		default:
-			panic(p)
-		}
-	}()
-	f()
-	return nil
-}
-
-// Reserve makes the file ready for Add, also if it was removed or truncated. Without create, it ignores
-// a missing file. It costs one system call if the file is ready.
-func (r *Running) Reserve(create bool) error {
-	r.reserving.Lock()
-	defer r.reserving.Unlock()
-	info, err := os.Stat(r.path)
-	if errors.Is(err, fs.ErrNotExist) && !create {
-		return nil
-	}
-	var fresh []byte
-	if r.file == nil || err != nil || info.Size() < runningBytes {
-		if fresh, err = mapRunning(r.path); err != nil {
-			return err
-		}
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if fresh != nil {
-		err = r.replaceMapping(fresh)
-	} else if len(r.released) == 0 {
-		return nil
-	}
-	return errors.Join(err, r.clearReleased())
-}
-
-// mapRunning maps the file at path. It first fills the file with zeros, so that a full disk fails here.
-func mapRunning(path string) ([]byte, error) {
-	if err := durable.MkdirAll(durable.OS, filepath.Dir(path), 0o700); err != nil {
-		return nil, err
-	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }() // the mapping outlives it
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	zeros := make([]byte, 64<<10)
-	for at := info.Size(); at < runningBytes; at += int64(len(zeros)) {
-		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), runningBytes-at)], at); err != nil {
-			return nil, errors.Join(err, f.Truncate(info.Size()))
-		}
-	}
-	file, err := syscall.Mmap(int(f.Fd()), 0, runningBytes, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
-	return file, os.NewSyscallError("mmap "+path, err)
-}
-
-func (r *Running) replaceMapping(file []byte) (err error) {
-	if r.file != nil {
-		err = syscall.Munmap(r.file)
-	}
-	r.file = file
-	return err
-}
-
-// Close unmaps the file. The next OpenRunning finds the entries that were not released.
-func (r *Running) Close() error {
-	r.reserving.Lock()
-	defer r.reserving.Unlock()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.replaceMapping(nil)
+	putCheckpoint(r.image, chain, last)
+	_ = r.record(headerSlot) // an older checkpoint is still true
 }
 
 // Resealed reports whether every entry matches the current encryption mode and key. If so, it syncs the
 // file, so that a power failure does not bring back an older entry.
 func (r *Running) Resealed() (bool, error) {
-	r.mu.Lock()
-	r.buf = nil // the lock waits for an Add that uses the previous key
-	r.mu.Unlock()
+	if !r.imageResealed() {
+		return false, nil
+	}
 	file, err := readRunning(r.path)
 	if file == nil {
 		return err == nil, err
 	}
-	for _, stored := range usedSlots(file) {
-		if stored != nil && r.disk.stale(stored) {
-			return false, nil
-		}
+	if r.hasStaleEntry(file) {
+		return false, nil
 	}
 	f, err := os.Open(r.path)
 	if err != nil {
 		return false, err
 	}
 	return true, errors.Join(f.Sync(), f.Close())
+}
+
+// imageResealed reports whether no entry with an earlier key is in memory, or in a write that is in flight.
+func (r *Running) imageResealed() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.hasStaleEntry(r.image) {
+		return false
+	}
+	inFlight := r.started
+	for r.writing && r.written < inFlight {
+		if time.Since(r.batchTime) >= spillAfter {
+			return false
+		}
+		r.changed.Wait()
+	}
+	return true
+}
+
+func (r *Running) hasStaleEntry(file []byte) bool {
+	for _, stored := range usedSlots(file) {
+		if stored != nil && r.disk.stale(stored) {
+			return true
+		}
+	}
+	return false
 }

@@ -13,13 +13,15 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
-// Layout of the file of running calls. Slot 0 is the header.
+// Layout of the file of running calls.
 const (
 	runningFile  = "running"
 	runningMagic = "MCPR\x01\x00\x00\x00"
 	countAt      = 8
 	checkpointAt = 16
 	chainAt      = 24
+
+	headerSlot = Entry(0)
 
 	runningSlots = 8192
 	slotBytes    = 1 << 10
@@ -29,19 +31,7 @@ const (
 
 func slotOf(file []byte, e Entry) []byte { return file[int(e)*slotBytes:][:slotBytes] }
 
-// fillSlot stores the length last, and clearSlot clears it first. A process that is killed in between
-// leaves a slot that is free.
-func fillSlot(slot, frame []byte) {
-	copy(slot[4:], frame[4:])
-	copy(slot, frame[:4])
-}
-
-func clearSlot(slot []byte) {
-	clear(slot[:4])
-	clear(slot[4:])
-}
-
-// putCount stores n with its complement, in one write.
+// putCount stores n with its complement.
 func putCount(file []byte, n uint32) {
 	binary.BigEndian.PutUint64(file[countAt:], uint64(n)<<32|uint64(^n))
 	copy(file, runningMagic)
@@ -105,7 +95,7 @@ func readRunning(path string) ([]byte, error) {
 // or free slot is nil.
 func usedSlots(file []byte) iter.Seq2[Entry, []byte] {
 	return func(yield func(Entry, []byte) bool) {
-		for e := Entry(1); e <= runningSlots; e++ {
+		for e := Entry(1); int(e) < min(len(file), runningBytes)/slotBytes; e++ {
 			if slot := slotOf(file, e); !isZero(slot) {
 				if stored, _ := readFramed(bytes.NewReader(slot)); !yield(e, stored) {
 					return

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/storage/durable"
 )
@@ -20,34 +21,59 @@ type Unfinished struct {
 
 // OpenRunning reads the file of running calls in dir, and modifies nothing. The caller must release each
 // unfinished entry after it has appended the event. chain is the node's latest chain, which must not be open.
-func (d Disk) OpenRunning(dir, chain string) (*Running, []Unfinished) {
-	r := &Running{disk: d, path: filepath.Join(dir, runningFile)}
+// spillDir is the result of SpillDir.
+func (d Disk) OpenRunning(dir, chain, spillDir string) (*Running, []Unfinished) {
+	r := &Running{disk: d, path: filepath.Join(dir, runningFile), err: errRunningFile}
+	r.changed.L = &r.mu
+	r.writer = r.writeBatches
+	r.timer = time.AfterFunc(spillAfter, r.wakeWaiters)
+	r.timer.Stop()
+	r.image = make([]byte, slotBytes)
+
 	file, err := readRunning(r.path)
 	if err != nil {
 		r.counted = 1 // Reserve reports the error if it persists
 	}
 	var left []Unfinished
-	var kept [1 + runningSlots]bool
 	if file != nil {
-		left, r.counted = d.parseRunning(file)
-		left = d.withoutEvents(left, filepath.Join(dir, chain), checkpointIn(file, chain))
-		for _, u := range left {
-			kept[u.Entry] = true
+		left = r.load(file, filepath.Join(dir, chain), chain)
+	}
+	for entry := Entry(runningSlots); entry > 0; entry-- {
+		if int(entry)*slotBytes >= len(r.image) || isZero(slotOf(r.image, entry)) {
+			r.free = append(r.free, entry)
 		}
 	}
-	for e := Entry(runningSlots); e > 0; e-- {
-		switch {
-		case kept[e]:
-		case file == nil || isZero(slotOf(file, e)):
-			r.free = append(r.free, e)
-		default:
-			r.released = append(r.released, e)
-		}
-	}
+	putCount(r.image, r.counted)
+	nameSpill(r.image, spillDir)
+	r.spill = spillOf(r.image)
 	if r.counted > 0 {
 		left = append(left, Unfinished{Entry: -Entry(r.counted)})
 	}
 	return r, left
+}
+
+// load copies the entries of file that have no event to the image, and returns them. The image covers every
+// slot that is in use on disk, so that Reserve clears the other slots.
+func (r *Running) load(file []byte, chainDir, chain string) []Unfinished {
+	r.oldSpill = spillOf(file)
+	highest := headerSlot
+	for entry := range usedSlots(file) {
+		highest = entry
+	}
+	file = withSpill(file)
+	for entry := range usedSlots(file) {
+		highest = max(highest, entry)
+	}
+	r.image = make([]byte, (int(highest)+1)*slotBytes)
+	copy(r.image, slotOf(file, headerSlot))
+
+	left, counted := r.disk.parseRunning(file)
+	r.counted = counted
+	left = r.disk.withoutEvents(left, chainDir, checkpointIn(file, chain))
+	for _, u := range left {
+		copy(slotOf(r.image, u.Entry), slotOf(file, u.Entry))
+	}
+	return left
 }
 
 // parseRunning returns the readable entries of file, and the number of other calls.
@@ -139,15 +165,17 @@ func (d Disk) importRunning(from, to string) error {
 	if file == nil {
 		return err
 	}
+	file = withSpill(file)
 	list, counted := d.parseRunning(file)
 	putCount(file, counted)
+	nameSpill(file, "")
 	clear(file[slotBytes:])
 	for _, u := range list {
 		frame, err := d.appendFramed(nil, u.Row.append(nil))
 		if err != nil {
 			return err
 		}
-		fillSlot(slotOf(file, u.Entry), frame)
+		copy(slotOf(file, u.Entry), frame)
 	}
 	if err := durable.MkdirAll(durable.OS, to, 0o700); err != nil {
 		return err

@@ -3,17 +3,32 @@ package auditstore
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
+
+const addLimit = time.Minute
+
+// awaitWriter waits until the file has all changes.
+func awaitWriter(r *Running) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for r.writing {
+		r.changed.Wait()
+	}
+}
 
 func reserved(t testing.TB, dir string) *Running {
 	t.Helper()
-	r, _ := Plain.OpenRunning(dir, "n1")
+	r, _ := Plain.OpenRunning(dir, "n1", "")
 	if err := r.Reserve(true); err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +38,7 @@ func reserved(t testing.TB, dir string) *Running {
 
 // leftIn returns what the next process finds in dir.
 func leftIn(dir string) (rows []Row, counted int) {
-	_, left := Plain.OpenRunning(dir, "n1")
+	_, left := Plain.OpenRunning(dir, "n1", "")
 	for _, u := range left {
 		if u.Row == nil {
 			counted -= int(u.Entry)
@@ -37,9 +52,10 @@ func leftIn(dir string) (rows []Row, counted int) {
 // goldenRunning returns the start of a file with one entry, one counted call and a checkpoint.
 func goldenRunning(t testing.TB) []byte {
 	r := reserved(t, t.TempDir())
-	must(r.Add(goldenRows()[0]))
-	must(r.Add(&Row{User: strings.Repeat("x", slotBytes)}))
+	must(r.Add(goldenRows()[0], addLimit))
+	must(r.Add(&Row{User: strings.Repeat("x", slotBytes)}, addLimit))
 	r.Checkpoint("n1", 7)
+	awaitWriter(r)
 	return must(os.ReadFile(r.path))[:slotBytes+256]
 }
 
@@ -93,44 +109,82 @@ func TestCallsBeyondTheSlotsAreCounted(t *testing.T) {
 	r, entries := reserved(t, dir), make([]Entry, runningSlots+10)
 	var adding sync.WaitGroup
 	for i := range entries {
-		adding.Go(func() { entries[i] = must(r.Add(testRow(i))) })
+		adding.Go(func() { entries[i] = must(r.Add(testRow(i), addLimit)) })
 	}
 	adding.Wait()
 	if rows, counted := leftIn(dir); len(rows) != runningSlots || counted != 10 {
 		t.Errorf("found %d entries and %d counted calls", len(rows), counted)
 	}
 	r.Release(entries...)
-	if rows, counted := leftIn(dir); len(rows)+counted > 0 || must(r.Add(testRow(0))) < 0 {
+	awaitWriter(r)
+	if rows, counted := leftIn(dir); len(rows)+counted > 0 || must(r.Add(testRow(0), addLimit)) < 0 {
 		t.Errorf("after the release, found %d entries and %d counted calls", len(rows), counted)
 	}
 }
 
 func TestClientCannotMakeItsEntryTooLarge(t *testing.T) {
 	dir, long := t.TempDir(), strings.Repeat("x", 256)
-	must(reserved(t, dir).Add(&Row{User: "alice", Resource: strings.Repeat(long, 4), Agent: long, Details: Details{RequestID: long, Client: long}}))
+	must(reserved(t, dir).Add(&Row{User: "alice", Resource: strings.Repeat(long, 4), Agent: long, Details: Details{RequestID: long, Client: long}}, addLimit))
 	if rows, _ := leftIn(dir); len(rows) != 1 || rows[0].User != "alice" || rows[0].Details.RequestID != long {
 		t.Errorf("found %+v", rows)
 	}
 }
 
-// A page beyond the end of the file raises SIGBUS, as a page without disk space does.
-func TestUnavailablePageIsAnError(t *testing.T) {
+func TestReserveRestoresTheEntriesAfterAFailedWrite(t *testing.T) {
 	dir := t.TempDir()
 	r := reserved(t, dir)
-	e := must(r.Add(testRow(1)))
-	if err := os.Truncate(r.path, 0); err != nil {
+	released := must(r.Add(testRow(1), addLimit))
+	must(r.Add(testRow(2), addLimit))
+	awaitWriter(r)
+	if err := errors.Join(r.file.Close(), os.Truncate(r.path, 0)); err != nil {
 		t.Fatal(err)
 	}
-	r.Release(e)
-	if _, err := r.Add(testRow(2)); !errors.Is(err, errRunningFile) {
+	r.Release(released)
+	if _, err := r.Add(testRow(3), addLimit); !errors.Is(err, errRunningFile) {
 		t.Errorf("Add = %v", err)
 	}
 	if err := r.Reserve(true); err != nil {
 		t.Fatal(err)
 	}
-	must(r.Add(testRow(3)))
-	if rows, counted := leftIn(dir); len(rows) != 1 || counted != 0 {
+	must(r.Add(testRow(4), addLimit))
+	if rows, counted := leftIn(dir); len(rows) != 2 || counted != 0 {
 		t.Errorf("found %+v and %d counted calls", rows, counted)
+	}
+}
+
+func TestEntryDoesNotAllocate(t *testing.T) {
+	prereq.Inlining(t)
+	r := reserved(t, t.TempDir())
+	row := testRow(1)
+	allocations := testing.AllocsPerRun(1000, func() { r.Release(must(r.Add(row, addLimit))) })
+	if allocations > 0 {
+		t.Errorf("an entry costs %v allocations", allocations)
+	}
+}
+
+// BenchmarkRunning measures an entry of concurrent calls, which are released in groups as the audit log does.
+func BenchmarkRunning(b *testing.B) {
+	for _, callers := range []int{1, 64} {
+		b.Run(fmt.Sprint(callers, " callers"), func(b *testing.B) {
+			r := reserved(b, b.TempDir())
+			row := testRow(1)
+			b.ReportAllocs()
+			b.ResetTimer()
+			var calling sync.WaitGroup
+			for range callers {
+				calling.Go(func() {
+					entries := make([]Entry, 0, 128/callers)
+					for range b.N / callers {
+						entries = append(entries, must(r.Add(row, addLimit)))
+						if len(entries) == cap(entries) {
+							r.Release(entries...)
+							entries = entries[:0]
+						}
+					}
+				})
+			}
+			calling.Wait()
+		})
 	}
 }
 
