@@ -11,6 +11,9 @@
 // and a fencing token. Only the leader assigns claims, within its term, so that it can count them
 // reliably. Placements are written to the Raft log, but lease renewals are not.
 //
+// The work for one claim does not grow with the others. The leader decides from counts that it
+// updates with each change, and TakeChanges names the claims that a node has to examine again.
+//
 // # Guarantees
 //
 // Two nodes never hold the same claim at the same time, regardless of delays, partitions and

@@ -15,14 +15,19 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
+	"github.com/mcpraft/mcpraft/internal/wait/keyed"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
 // forgetAfter is when a process's last renewal is discarded. It is long enough that the process
 // still counts as expired afterward.
 const forgetAfter = 10 * takeAfter
+
+// releaseBatch is the number of a lost node's claims that the leader releases concurrently, so that they share a commit.
+const releaseBatch = 128
 
 // terms holds the current term while this node leads, and nil otherwise.
 type terms struct{ now atomic.Pointer[term] }
@@ -36,6 +41,10 @@ type term struct {
 	begun  time.Time
 
 	deciding chan struct{} // serializes placement decisions, which commit; a mutex would stop virtual time
+	census   *census       // nil until the first decision; see read
+
+	changed          keyed.Pending // claims that census has yet to read
+	upstreamsChanged atomic.Bool
 
 	mu    sync.Mutex
 	heard map[record.ID]lastRenewal // last renewal, by process
@@ -115,16 +124,42 @@ func (t *term) silent(process record.ID) time.Duration {
 	return time.Since(t.begun)
 }
 
-// gone reports whether the claim's holder can no longer act on it. The caller must hold t.deciding, and
+// read returns a view of the state, and updates t.census. t.deciding must be held.
+func (t *term) read(ctx context.Context) (*fsm.View, error) {
+	// The view must be opened afterward, so that it includes these changes.
+	names, all := t.changed.Take()
+	upstreamsChanged := t.upstreamsChanged.Swap(false)
+	view, _, err := t.p.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		t.census = nil
+		return nil, err
+	}
+	if all || t.census == nil {
+		t.census, err = takeCensus(view)
+	} else {
+		err = t.census.update(view, names)
+	}
+	if err != nil {
+		t.census = nil
+		view.Close()
+		return nil, err
+	}
+	if upstreamsChanged {
+		clear(t.census.takeover)
+	}
+	return view, nil
+}
+
+// gone reports whether h can no longer act on its claims. The caller must hold t.deciding, and
 // must act on the result before releasing it.
-func (t *term) gone(view *fsm.View, claim record.Claim) bool {
-	if m, err := view.Member(claim.Node); err == nil && m.Process != claim.Process && t.lastRenewalOf(m.Process) {
+func (t *term) gone(view *fsm.View, h holder) bool {
+	if m, err := view.Member(h.node); err == nil && m.Process != h.process && t.lastRenewalOf(m.Process) {
 		return true // the new process holds the data directory lock, so the old one has exited
 	}
 	t.mu.Lock()
-	silent := t.silent(claim.Process) > takeAfter
+	silent := t.silent(h.process) > takeAfter
 	t.mu.Unlock()
-	return silent && (claim.Process != t.p.c.Process || !t.p.alone())
+	return silent && (h.process != t.p.c.Process || !t.p.alone())
 }
 
 func (t *term) lastRenewalOf(process record.ID) bool {
@@ -156,13 +191,7 @@ func requirementOf(view *fsm.View, name, command string) (record.Requirement, er
 // choose returns the live member with the fewest children among those that meet need, excluding
 // avoid. The members in full come last.
 func (t *term) choose(view *fsm.View, need record.Requirement, avoid string, full ...string) (record.Member, error) {
-	load := make(map[string]int)
-	for claim, err := range view.Claims(record.ChildPrefix) {
-		if err != nil {
-			return record.Member{}, err
-		}
-		load[claim.Node]++
-	}
+	load := maps.Clone(t.census.load)
 	for _, node := range full {
 		load[node] = math.MaxInt
 	}
@@ -240,7 +269,7 @@ func (p *Placement) placed(ctx context.Context, q placeRequest) (placeResponse, 
 	}
 	t.deciding <- struct{}{}
 	defer func() { <-t.deciding }()
-	view, _, err := p.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, err := t.read(ctx)
 	if err != nil {
 		return placeResponse{}, err
 	}
@@ -248,13 +277,13 @@ func (p *Placement) placed(ctx context.Context, q placeRequest) (placeResponse, 
 	claim, err := view.Claim(q.Name)
 	switch {
 	case fault.Of(err) == fault.NotFound && q.Token == 0:
-		if err := within(view, alias, slot, q.Limit); err != nil {
+		if err := t.within(alias, slot, q.Limit); err != nil {
 			return placeResponse{}, err
 		}
 		return t.give(ctx, view, q, record.Claim{Name: q.Name})
 	case err != nil:
 		return placeResponse{}, err
-	case q.Token == claim.Token, q.Token == 0 && t.gone(view, claim):
+	case q.Token == claim.Token, q.Token == 0 && t.gone(view, holderOf(claim)):
 		return t.give(ctx, view, q, claim)
 	default:
 		return placeResponse{Claim: claim}, nil
@@ -267,25 +296,16 @@ func (p *Placement) placed(ctx context.Context, q placeRequest) (placeResponse, 
 //
 // Children from before a change of the pool or the isolation can still be draining. They do not keep a
 // shared child from starting, and shared children do not count against isolated children.
-func within(view *fsm.View, alias, wanted string, limit int) error {
-	owner, catalogue := record.SlotOwner(wanted), record.OwnerOf(record.Catalog)
-	if index, err := strconv.Atoi(wanted); owner == catalogue || err == nil && index < limit {
+func (t *term) within(alias, wanted string, limit int) error {
+	owner := record.SlotOwner(wanted)
+	if index, err := strconv.Atoi(wanted); owner == catalogOwner || err == nil && index < limit {
 		return nil
 	}
-	n, owned := 0, 0
-	for claim, err := range view.Claims(record.ChildClaim(alias, "")) {
-		if err != nil {
-			return err
-		}
-		_, slot, _ := record.ParseChildClaim(claim.Name)
-		of := record.SlotOwner(slot)
-		if of == catalogue || record.SharedSlot(slot) != record.SharedSlot(wanted) {
-			continue
-		}
-		n++
-		if owner != "" && of == owner {
-			owned++
-		}
+	shared := record.SharedSlot(wanted)
+	n := t.census.pools[pool{alias, shared, ""}]
+	owned := 0
+	if owner != "" {
+		owned = t.census.pools[pool{alias, shared, owner}]
 	}
 	each := (limit + 1) / 2
 	switch {
@@ -315,6 +335,7 @@ func (t *term) giveTo(ctx context.Context, claim record.Claim, to record.Member)
 		return placeResponse{}, err
 	}
 	given.Token = revision
+	t.census.put(given)
 	t.p.log.Info("child process placed", "claim", given.Name, "node", given.Node, "token", given.Token, "from", claim.Node)
 	return placeResponse{Claim: given}, nil
 }
@@ -324,71 +345,103 @@ func (t *term) propose(ctx context.Context, c fsm.Command) (revision uint64, err
 	return r.Outcome.Revision, err
 }
 
-// review revokes the claims of lost nodes. Shared children are reassigned immediately. Other claims
-// are released, because their callers' state was lost with the node.
+// review revokes the claims of lost nodes, and assigns standbys.
 func (t *term) review(ctx context.Context) error {
 	t.deciding <- struct{}{}
 	defer func() { <-t.deciding }()
-	view, _, err := t.p.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, err := t.read(ctx)
 	if err != nil {
 		return err
 	}
 	defer view.Close()
 	t.forget()
-	for claim, err := range view.Claims(record.ChildPrefix) {
-		if err != nil {
-			return err
-		}
-		if !t.gone(view, claim) {
-			continue
-		}
-		if err := t.replace(ctx, view, claim); err != nil {
-			return err
-		}
+	if err := t.revoke(ctx, view, t.lostClaims(view)); err != nil {
+		return err
 	}
-	return t.standbys(ctx, view)
-}
-
-// standbys releases the standby claims of lost nodes, and assigns a standby on another node to each
-// child whose upstream requires one. A live node releases its own standby claim once it has taken
-// over or is no longer needed.
-func (t *term) standbys(ctx context.Context, view *fsm.View) error {
-	for claim, err := range view.Claims(record.StandbyPrefix) {
-		if err == nil && t.gone(view, claim) {
-			_, err = t.propose(ctx, &fsm.ReleaseClaim{Name: claim.Name, Token: claim.Token})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	for claim, err := range view.Claims(record.ChildPrefix) {
-		if err == nil {
-			err = t.second(ctx, view, claim)
-		}
-		if err != nil {
+	for _, claim := range t.lackingStandbys(view) {
+		if err := t.second(ctx, view, claim); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// second assigns a standby to a child if its upstream requires one and none exists.
+// lostClaims returns the claims whose holders are gone, sorted by name.
+func (t *term) lostClaims(view *fsm.View) []record.Claim {
+	var lost []record.Claim
+	for h, names := range t.census.byHolder {
+		if !t.gone(view, h) {
+			continue
+		}
+		for name := range names {
+			lost = append(lost, t.census.claims[name])
+		}
+	}
+	slices.SortFunc(lost, compareNames)
+	return lost
+}
+
+func compareNames(a, b record.Claim) int { return strings.Compare(a.Name, b.Name) }
+
+// revoke reassigns the shared children among lost. It releases the other claims, because their callers' state was
+// lost with the node.
+func (t *term) revoke(ctx context.Context, view *fsm.View, lost []record.Claim) error {
+	var unwanted []record.Claim
+	for _, claim := range lost {
+		if !t.census.shared[claim.Name] {
+			unwanted = append(unwanted, claim)
+			continue
+		}
+		if err := t.replace(ctx, view, claim); err != nil {
+			return err
+		}
+	}
+	for batch := range slices.Chunk(unwanted, releaseBatch) {
+		errs := supervise.Map(batch, func(claim record.Claim) error { return t.release(ctx, claim) })
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *term) release(ctx context.Context, claim record.Claim) error {
+	_, err := t.propose(ctx, &fsm.ReleaseClaim{Name: claim.Name, Token: claim.Token})
+	return err
+}
+
+// lackingStandbys returns the claims of the children that should have a standby and have none, sorted by name. A
+// live node releases its own standby claim once it has taken over or is no longer needed.
+func (t *term) lackingStandbys(view *fsm.View) []record.Claim {
+	var lacking []record.Claim
+	for name := range t.census.shared {
+		alias, slot, _ := record.ParseChildClaim(name)
+		if !t.census.wantsStandbys(view, alias) {
+			continue
+		}
+		if _, exists := t.census.claims[record.StandbyClaim(alias, slot)]; !exists {
+			lacking = append(lacking, t.census.claims[name])
+		}
+	}
+	slices.SortFunc(lacking, compareNames)
+	return lacking
+}
+
+// second assigns a standby to the child of claim, on another node.
 func (t *term) second(ctx context.Context, view *fsm.View, claim record.Claim) error {
-	alias, slot, _ := record.ParseChildClaim(claim.Name)
-	u, err := view.Upstream(0, alias)
-	wanted := err == nil && !u.Disabled && u.Recovery == record.RecoverTakeover && record.SharedSlot(slot)
-	if !wanted || t.gone(view, claim) {
+	if t.gone(view, holderOf(claim)) {
 		return nil
 	}
-	name := record.StandbyClaim(alias, slot)
-	if _, err := view.Claim(name); fault.Of(err) != fault.NotFound {
+	alias, slot, _ := record.ParseChildClaim(claim.Name)
+	u, err := view.Upstream(0, alias)
+	if err != nil {
 		return err
 	}
 	to, err := t.choose(view, u.Requirement(), claim.Node)
 	if err != nil {
 		return nil //nolint:nilerr // no other node can run a standby
 	}
-	_, err = t.giveTo(ctx, record.Claim{Name: name}, to)
+	_, err = t.giveTo(ctx, record.Claim{Name: record.StandbyClaim(alias, slot)}, to)
 	return err
 }
 
@@ -401,19 +454,18 @@ func (t *term) forget() {
 	})
 }
 
+// replace reassigns the claim on a shared child whose holder is gone.
 func (t *term) replace(ctx context.Context, view *fsm.View, claim record.Claim) error {
-	alias, slot, _ := record.ParseChildClaim(claim.Name)
+	alias, _, _ := record.ParseChildClaim(claim.Name)
 	u, err := view.Upstream(0, alias)
 	wanted := err == nil && !u.Disabled && u.Transport == record.TransportStdio
-	if !wanted || !record.SharedSlot(slot) {
-		_, err := t.propose(ctx, &fsm.ReleaseClaim{Name: claim.Name, Token: claim.Token})
-		return err
+	if !wanted {
+		return t.release(ctx, claim)
 	}
 	to, err := t.successor(view, claim.Name, u.Command, "")
 	if err != nil && fault.As(err).Details[record.DetailSandbox] != "" {
 		// Without a holder, calls reach choose and fail with its reason.
-		_, err := t.propose(ctx, &fsm.ReleaseClaim{Name: claim.Name, Token: claim.Token})
-		return err
+		return t.release(ctx, claim)
 	}
 	if err != nil {
 		return nil //nolint:nilerr // the claim stays with its node, which may return

@@ -99,9 +99,6 @@ func (p *Placement) notifyChange() {
 	p.mu.Lock()
 	news := leased != p.signaled
 	p.signaled = leased
-	if news {
-		p.wake()
-	}
 	p.mu.Unlock()
 	if !news {
 		return
@@ -111,7 +108,7 @@ func (p *Placement) notifyChange() {
 	} else {
 		p.log.Warn("this node lost its lease; stopping its child processes", "after", Lease.String())
 	}
-	p.changed()
+	p.allChanged()
 }
 
 // Leave marks this node as about to stop, so that the leader assigns it no more claims.

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/internal/wait/keyed"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -68,10 +69,13 @@ type Placement struct {
 	terms   terms         // leader state
 	changes chan struct{} // capacity 1
 
+	changedClaims keyed.Pending // see TakeChanges
+	changedHomes  keyed.Pending // by fsm.FilesKey
+	moved         keyed.Signals // by the name of a claim
+
 	mu         sync.Mutex
 	known      map[string]record.Claim
 	generation uint64        // counts changes, so that a read that raced with one is not cached
-	moved      chan struct{} // closed at the next change
 	until      time.Time     // when the lease expires; zero if there has been none
 	slept      time.Duration // timeSuspended when the lease was requested
 	signaled   bool          // lease state last signaled on Changes
@@ -88,60 +92,11 @@ func New(node Node, alone func() bool, c Config) *Placement {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	p := &Placement{c: c, node: node, alone: alone, log: c.Logger, changes: make(chan struct{}, 1), known: make(map[string]record.Claim), moved: make(chan struct{})}
+	p := &Placement{c: c, node: node, alone: alone, log: c.Logger, changes: make(chan struct{}, 1), known: make(map[string]record.Claim)}
 	p.serve()
 	node.Watch(p.watch)
 	node.LeaderTask("placement", p.lead)
 	return p
-}
-
-// watch handles changes to the local replica.
-func (p *Placement) watch(changes []fsm.Change) {
-	relevant := false
-	p.mu.Lock()
-	for _, c := range changes {
-		switch c.Kind {
-		case fsm.ChangedAll:
-			clear(p.known)
-			relevant = true
-		case fsm.ChangedClaim:
-			if isChild(c.Key) {
-				delete(p.known, c.Key)
-				relevant = true
-			}
-		case fsm.ChangedUpstream, fsm.ChangedFiles:
-			relevant = true
-		}
-	}
-	if relevant {
-		p.generation++
-		p.wake()
-	}
-	p.mu.Unlock()
-	if relevant {
-		p.changed()
-	}
-}
-
-// isChild reports whether name is the claim for a child or a standby.
-func isChild(name string) bool {
-	_, _, child := record.ParseChildClaim(name)
-	_, _, standby := record.ParseStandbyClaim(name)
-	return child || standby
-}
-
-// Changes returns a channel that is signaled when a child's claim or an upstream changes, and when
-// this node gains or loses its lease. It supports only one reader.
-func (p *Placement) Changes() <-chan struct{} { return p.changes }
-
-func (p *Placement) changed() {
-	wait.Wake(p.changes)
-}
-
-// wake wakes the goroutines waiting on moved. p.mu must be held.
-func (p *Placement) wake() {
-	close(p.moved)
-	p.moved = make(chan struct{})
 }
 
 // Known returns the named claim from the local replica, or fault.NotFound if it has no holder. It
@@ -179,20 +134,21 @@ func (p *Placement) Known(name string) (record.Claim, error) {
 // error that describes the wait. It returns Unsupported if no node offers the command, Overloaded
 // at the limit, and Quota if the principal at the end of name already has half of the limit.
 func (p *Placement) Find(ctx context.Context, name, command string, limit int, full ...string) (record.Claim, error) {
+	if claim, err := p.Known(name); err == nil && p.isUsable(claim, full) {
+		return claim, nil
+	}
+	moved, unsubscribe := p.moved.Subscribe(name)
+	defer unsubscribe()
 	for {
-		p.mu.Lock()
-		moved := p.moved
-		p.mu.Unlock()
 		claim, err := p.Known(name)
-		former := claim.Node == p.c.Self && claim.Process != p.c.Process // held by an earlier process of this node
-		if err == nil && !former && !slices.Contains(full, claim.Node) { // the replica can lag behind the release
+		if err == nil && p.isUsable(claim, full) {
 			return claim, nil
 		}
 		if err == nil || fault.Of(err) == fault.NotFound {
 			claim, err = p.ask(ctx, placeRequest{Name: name, Command: command, Limit: limit, Full: full})
 		}
-		if err == nil && (claim.Node != p.c.Self || claim.Process == p.c.Process) {
-			return p.applied(ctx, claim)
+		if err == nil && !p.isFormer(claim) {
+			return claim, p.awaitApplied(ctx, claim, moved)
 		}
 		if kind := fault.Of(err); kind == fault.Overloaded || kind == fault.Quota || kind == fault.Unsupported {
 			return record.Claim{}, err
@@ -206,21 +162,29 @@ func (p *Placement) Find(ctx context.Context, name, command string, limit int, f
 	}
 }
 
-// applied returns claim. If it is assigned to this node, applied first waits until the local
-// replica has it or a newer claim, so that Held can see it.
-func (p *Placement) applied(ctx context.Context, claim record.Claim) (record.Claim, error) {
+// isUsable reports whether Find can return a claim from the local replica, which can lag behind a release by a
+// node in full.
+func (p *Placement) isUsable(claim record.Claim, full []string) bool {
+	return !p.isFormer(claim) && !slices.Contains(full, claim.Node)
+}
+
+// isFormer reports whether an earlier process of this node holds claim.
+func (p *Placement) isFormer(claim record.Claim) bool {
+	return claim.Node == p.c.Self && claim.Process != p.c.Process
+}
+
+// awaitApplied waits until the local replica has claim or a newer claim, so that Held can see it. It returns
+// immediately if another node holds claim.
+func (p *Placement) awaitApplied(ctx context.Context, claim record.Claim, moved <-chan struct{}) error {
 	for claim.Node == p.c.Self {
-		p.mu.Lock()
-		moved := p.moved
-		p.mu.Unlock()
 		if known, err := p.Known(claim.Name); err == nil && known.Token >= claim.Token {
 			break
 		}
 		if err := wait.For(ctx, moved); err != nil {
-			return claim, err
+			return err
 		}
 	}
-	return claim, nil
+	return nil
 }
 
 // Held reports whether this process holds the named claim under a valid lease, and returns the
