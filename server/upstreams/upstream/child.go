@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait/keyed"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/upstreams/homes"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
@@ -33,7 +34,7 @@ type Claims interface {
 type Hosting struct {
 	self     string
 	claims   Claims // nil in NoHosting
-	changes  <-chan struct{}
+	changes  ClaimChanges
 	peers    Peers
 	runner   *process.Runner
 	files    *homes.Store
@@ -42,11 +43,18 @@ type Hosting struct {
 	denied   func(alias string, user record.Principal, h HostUse)
 }
 
+// ClaimChanges reports the changes to claims and to this node's lease.
+type ClaimChanges interface {
+	// Changes receives a value when TakeChanges has something to report.
+	Changes() <-chan struct{}
+	// TakeChanges returns the claims that have changed since its last call. If all is set, any claim can be affected.
+	TakeChanges() (claims []string, all bool)
+}
+
 // A Placement is a Claims that reports its changes.
 type Placement interface {
 	Claims
-	// Changes receives a value after a claim or this node's lease changes.
-	Changes() <-chan struct{}
+	ClaimChanges
 }
 
 // NewHosting returns the Hosting of the node named self.
@@ -58,7 +66,7 @@ func NewHosting(
 	self string, placement Placement, peers Peers, runner *process.Runner, files *homes.Store, programs Programs,
 	present func(context.Context, record.Principal) bool, denied func(alias string, user record.Principal, h HostUse),
 ) Hosting {
-	return Hosting{self, placement, placement.Changes(), peers, runner, files, programs, present, denied}
+	return Hosting{self, placement, placement, peers, runner, files, programs, present, denied}
 }
 
 // NoHosting returns a Hosting that rejects stdio upstreams, and opens all connections on this node.
@@ -78,7 +86,8 @@ const detailClaim = "claim"
 // childManager tracks the processes on this node.
 type childManager struct {
 	ups          *Upstreams
-	reconcileNow chan struct{} // capacity 1; triggers a check of the claims
+	reconcileNow chan struct{} // capacity 1; triggers a check of the claims in requested
+	requested    keyed.Pending
 
 	stopping    atomic.Bool // see leaving
 	pausedUntil atomic.Pointer[time.Time]
@@ -87,16 +96,20 @@ type childManager struct {
 	neighbors *childManager // in a trial, the node's other processes, which can stop to free memory
 	minIdle   time.Duration // minIdleForMemory outside tests
 
-	demand atomic.Pointer[chan struct{}] // see notifyDemand
+	demand keyed.Signals // by claim; wakes the listeners that wait for a claim or a process
 
 	mu         sync.Mutex
 	supervised map[string]bool // claims that have a supervisor
 }
 
 func newChildManager(u *Upstreams) *childManager {
-	cs := &childManager{ups: u, reconcileNow: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), minIdle: minIdleForMemory, supervised: make(map[string]bool)}
-	cs.demand.Store(new(make(chan struct{})))
-	return cs
+	return &childManager{
+		ups:          u,
+		reconcileNow: make(chan struct{}, 1),
+		table:        stdio.NewTable(DefaultCheckThreshold),
+		minIdle:      minIdleForMemory,
+		supervised:   make(map[string]bool),
+	}
 }
 
 // holdsClaim reports whether this node currently holds the claim that c runs under.
@@ -148,7 +161,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	}
 	command, ok := up.runnable()
 	if !ok {
-		cs.requestReconcile() // releases the claim; placement then finds another node or reports the reason
+		cs.requestReconcile(claim) // releases the claim; placement then finds another node or reports the reason
 		return nil, nil, errNotHeld(claim)
 	}
 	if !reflect.DeepEqual(command, up.command) {
@@ -181,7 +194,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	}
 	resources.Attach(started.Proc)
 	up.followFiles(home, started)
-	cs.notifyDemand()
+	cs.demand.Notify(sl.Name)
 	up.stopWithAccount(ch, k, c, started.Proc.Done())
 	ch.startupTimeout = up.startupTimeout(ran && !home.Installs())
 	st, err := up.initializeProcess(ctx, c, ch, started)
@@ -286,7 +299,8 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 	if restarted {
 		up.metrics.restarted()
 	}
-	ch := newChannel(up.sites.all[0], &childLink{manager: up.ups.children, child: c, home: home}, k.mode == modeShared)
+	link := &childLink{manager: up.ups.children, child: c, home: home, mayHang: make(chan struct{}, 1)}
+	ch := newChannel(up.sites.all[0], link, k.mode == modeShared)
 	ch.noRoots = !command.PassRoots
 	lifetime, stop := context.WithCancel(context.Background())
 	ch.stop = func() { c.MarkStopping(); stop() }

@@ -77,15 +77,12 @@ func (up *upstream) hasProcess(k sessionKey) bool {
 	return ok
 }
 
-// notifyDemand wakes the listeners that wait for a claim or a process.
-func (cs *childManager) notifyDemand() {
-	close(*cs.demand.Swap(new(make(chan struct{}))))
-}
-
-// awaitWhile waits as long as waiting returns true, unless l watches a resource.
-func (l *listener) awaitWhile(ctx context.Context, waiting func() bool) error {
+// awaitWhile waits as long as waiting returns true, unless l watches a resource. The result of waiting can depend on
+// the named claim, its process and the upstream's settings.
+func (l *listener) awaitWhile(ctx context.Context, claim string, waiting func() bool) error {
+	changed, unsubscribe := l.ups.children.demand.Subscribe(claim)
+	defer unsubscribe()
 	for {
-		changed := *l.ups.children.demand.Load()
 		if len(l.watchedURIs()) > 0 || !waiting() {
 			return nil
 		}
@@ -99,7 +96,7 @@ func (l *listener) awaitWhile(ctx context.Context, waiting func() bool) error {
 // awaitDemand waits until a request has started the process for k on this node.
 func (l *listener) awaitDemand(ctx context.Context, up *upstream, k sessionKey) error {
 	var lost error
-	err := l.awaitWhile(ctx, func() bool {
+	err := l.awaitWhile(ctx, up.claimName(k), func() bool {
 		lost = up.checkHeld(k)
 		return lost == nil && up.awaitsCall(k) && !up.hasProcess(k)
 	})
@@ -120,8 +117,9 @@ func (l *listener) listenForCatalog(ctx context.Context, up *upstream, k session
 	if table := up.ups.children.table; !table.HasRun(up.programName()) && table.Slot(up.claimName(k)).Starting() == nil {
 		l.deliver(mcp.Notification(mcp.ToolsListChanged, nil)) // the node has restarted, possibly with another command
 	}
+	changed, unsubscribe := up.ups.children.demand.Subscribe(up.claimName(k))
+	defer unsubscribe()
 	for {
-		changed := *up.ups.children.demand.Load()
 		if err := up.checkHeld(k); err != nil {
 			return err
 		}
@@ -146,8 +144,8 @@ func (up *upstream) awaitListing(ctx context.Context, k sessionKey) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, restartTimeout)
 	defer cancel()
-	for _, sl := range up.ups.children.slotsOf(up.rec.Alias) {
-		for isListingSlot(sl) && sl.StopIfIdle(listingPause) && wait.Sleep(ctx, handOffPollInterval) == nil {
+	for _, sl := range up.ups.children.table.ListingSlots(up.rec.Alias) {
+		for sl.StopIfIdle(listingPause) && wait.Sleep(ctx, handOffPollInterval) == nil {
 		}
 	}
 }
@@ -161,9 +159,4 @@ func (up *upstream) listingBlocked(k sessionKey, sl *stdio.Slot) error {
 	}
 	sl.SetOwner(sl) // forgets the failure
 	return fault.New(fault.Conflict, "cannot list upstream %q while a user's process runs: %s; if the server allows only one instance, set --isolation shared", up.rec.Alias, sl.LastExit())
-}
-
-func isListingSlot(sl *stdio.Slot) bool {
-	_, slot, _ := record.ParseChildClaim(sl.Name)
-	return record.SlotOwner(slot) == record.OwnerOf(record.Catalog)
 }

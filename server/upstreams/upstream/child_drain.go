@@ -6,12 +6,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/wait/aligned"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/demux"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
 )
 
 // A process drains before every planned stop: it finishes its running calls and receives no new calls.
@@ -19,13 +19,8 @@ import (
 // has exited. Removing or disabling the upstream, a logout and the loss of the claim stop a process
 // immediately, also during a drain.
 
-const (
-	// defaultDrainTimeout leaves a queued call time to finish within the minute that many clients wait.
-	defaultDrainTimeout = 30 * time.Second
-
-	// envFilesInterval is how often the files in a command's env_files are read.
-	envFilesInterval = time.Second
-)
+// defaultDrainTimeout leaves a queued call time to finish within the minute that many clients wait.
+const defaultDrainTimeout = 30 * time.Second
 
 // childLink returns the link to the process of ch, or nil if ch is nil or a network connection.
 func (ch *channel) childLink() *childLink {
@@ -42,37 +37,42 @@ func (ch *channel) childLink() *childLink {
 func (ch *channel) stopWhenOutdated(k sessionKey) {
 	up, c := ch.up, ch.childLink().child
 	filesChanged := c.Proc.WatchEnvFiles()
-	tick := aligned.NewTicker(envFilesInterval)
-	defer tick.Stop()
-	for !c.IsDraining() {
-		select {
-		case <-tick.C:
+	stopChecks := up.checkRegularly(func() {
+		if !c.IsDraining() {
 			up.drainIfIdle(k, c)
-			if up.isListing(k) {
-				c.DrainIfIdle(listingLinger)
-			}
-			var reason string
-			if filesChanged() {
-				reason = "a file in env_files has changed"
-			} else if c.Proc.SandboxOutdated() {
-				reason = "a Kubernetes volume was updated, and the sandbox denies its new files"
-			} else if c.Proc.CanReadSecret() {
-				reason = "a protected file was replaced with a file that the sandbox does not hide"
-			}
-			if reason != "" && !up.outdated.Swap(true) {
-				up.log.Info("restarting processes", "reason", reason)
-				c.Slot.Log.Say("mcpraft: restarting, because " + reason)
-				up.ups.Changed(up.rec.Alias)
-			}
-		case <-up.ctx.Done():
-			c.Drain()
-		case <-c.Draining():
-		case <-ch.mux.Done():
-			return
+			up.retireIfOutdated(c, filesChanged)
 		}
+	})
+	defer stopChecks()
+	select {
+	case <-up.ctx.Done():
+		c.Drain()
+	case <-c.Draining():
+	case <-ch.mux.Done():
+		return
 	}
 	if !up.ups.children.leaving() { // otherwise the deadline of Leave applies
 		ch.finishDrain()
+	}
+}
+
+// retireIfOutdated has the upstream replaced if the files with which c has started are outdated.
+func (up *upstream) retireIfOutdated(c *stdio.Child, envFilesChanged func() bool) {
+	var reason string
+	switch {
+	case envFilesChanged():
+		reason = "a file in env_files has changed"
+	case c.Proc.SandboxOutdated():
+		reason = "a Kubernetes volume was updated, and the sandbox denies its new files"
+	case c.Proc.CanReadSecret():
+		reason = "a protected file was replaced with a file that the sandbox does not hide"
+	default:
+		return
+	}
+	if !up.outdated.Swap(true) {
+		up.log.Info("restarting processes", "reason", reason)
+		c.Slot.Log.Say("mcpraft: restarting, because " + reason)
+		up.ups.Changed(up.rec.Alias)
 	}
 }
 
@@ -105,17 +105,7 @@ func (ch *channel) finishDrain() {
 	}
 	ch.close()
 	<-ch.mux.Done()
-	up.ups.children.requestReconcile() // see releaseWhenDrained
-}
-
-// releaseWhenDrained drains the process of a claim, and releases the claim if no call is running.
-// Otherwise the reconciliation after the drain releases it.
-func (cs *childManager) releaseWhenDrained(ctx context.Context, claim record.Claim) {
-	select {
-	case <-cs.table.Slot(claim.Name).Drain():
-		cs.stopAndRelease(ctx, claim.Name)
-	default:
-	}
+	up.ups.children.requestReconcile(l.child.Slot.Name) // see releaseWhenDrained
 }
 
 // acceptsCalls reports whether the session has a process for new calls. It detaches a draining process,
@@ -144,6 +134,9 @@ func (l *childLink) run(ctx context.Context, out *call) (*mcp.Message, error) {
 		return nil, err
 	}
 	defer c.Exit()
+	if c.Calls() >= DefaultCheckThreshold {
+		wait.Wake(l.mayHang)
+	}
 	if err := l.beginRequest(); err != nil {
 		out.endSpan(nil, err)
 		return nil, err

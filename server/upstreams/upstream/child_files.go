@@ -4,17 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/wait/aligned"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/upstreams/homes"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
 )
-
-// filesInterval is how often a node looks for files that a process has written outside calls.
-const filesInterval = time.Second
 
 // Files sends a query about the files of stdio servers to a node.
 func (u *Upstreams) Files(ctx context.Context, node string, q homes.Query) (homes.Report, error) {
@@ -48,7 +46,7 @@ func (up *upstream) homeError(k sessionKey, sl *stdio.Slot, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, homes.ErrElsewhere), kind == fault.Conflict, kind == fault.Precondition, up.ctx.Err() != nil:
-		up.ups.children.requestReconcile()
+		up.ups.children.requestReconcile(sl.Name)
 		return errNotHeld(sl.Name)
 	case fault.As(err).Hint == "":
 		return up.startFailed(sl, err)
@@ -69,23 +67,39 @@ func (up *upstream) followFiles(home *homes.Home, c *stdio.Child) {
 		<-c.Proc.Done()
 	})
 	up.ups.spawn(func() {
-		tick := aligned.NewTicker(filesInterval)
-		defer tick.Stop()
-		for exited := false; !exited; {
-			select {
-			case <-tick.C:
-			case <-c.Proc.Done():
-				exited = true
-			}
-			ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
-			if exited {
-				home.Close(ctx)
-			} else if err := home.Check(ctx); err != nil {
-				up.log.Debug("cannot bind the files of a process yet", "claim", c.Slot.Name, "error", err)
-			}
-			cancel()
+		up.checkFilesUntilExit(home, c)
+		ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
+		defer cancel()
+		home.Close(ctx)
+	})
+}
+
+// checkFilesUntilExit looks for new files whenever the process has run, and again after an error.
+func (up *upstream) checkFilesUntilExit(home *homes.Home, c *stdio.Child) {
+	var checked atomic.Uint64 // the activity before the last successful check
+	due := make(chan struct{}, 1)
+	stopChecks := up.checkRegularly(func() {
+		if c.Proc.Activity() != checked.Load() {
+			wait.Wake(due)
 		}
 	})
+	defer stopChecks()
+	for {
+		select {
+		case <-due:
+		case <-c.Proc.Done():
+			return
+		}
+		activity := c.Proc.Activity()
+		ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
+		err := home.Check(ctx)
+		cancel()
+		if err != nil {
+			up.log.Debug("cannot bind the files of a process yet", "claim", c.Slot.Name, "error", err)
+			continue
+		}
+		checked.Store(activity)
+	}
 }
 
 // stopForHandOff stops the process of a slot, and binds the files that it has saved, before its claim is given up.
@@ -102,7 +116,7 @@ func (cs *childManager) stopForHandOff(ctx context.Context, sl *stdio.Slot) {
 func (l *childLink) beginRequest() error {
 	err := l.home.Begin()
 	if errors.Is(err, homes.ErrElsewhere) {
-		l.manager.requestReconcile()
+		l.manager.requestReconcile(l.child.Slot.Name)
 		return errNotHeld(l.child.Slot.Name)
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Without a health check, a node probes a process only if its calls get no response. The node reports a
@@ -25,6 +26,7 @@ const backlogSilence = 30 * time.Second
 func (ch *channel) recordSilence(ctx context.Context, err error) {
 	l := ch.childLink()
 	l.abandonedAt.Store(time.Now().UnixNano())
+	wait.Wake(l.mayHang)
 	f, ok := errors.AsType[*fault.Error](err)
 	if !ok || f.Kind != fault.Timeout || ctx.Err() != nil {
 		return
@@ -53,8 +55,18 @@ type hangDetector struct {
 	lastProbe    time.Time
 }
 
-// shouldProbe must be called every hangCheckInterval. The probes end once the process is reported, so that
-// they do not fill its input. Its response to any of them ends the report.
+// isCalm reports whether shouldProbe would return false until the link signals mayHang.
+func (d *hangDetector) isCalm() bool {
+	c := d.link.child
+	if c.Calls() >= DefaultCheckThreshold {
+		return false
+	}
+	d.backlogSince = time.Time{}
+	return d.link.abandonedAt.Load() <= c.Slot.Health.LastResponse()
+}
+
+// shouldProbe must be called every hangCheckInterval, unless isCalm is true. The probes end once the process is
+// reported, so that they do not fill its input. Its response to any of them ends the report.
 func (d *hangDetector) shouldProbe() bool {
 	c := d.link.child
 	if c.Calls() < DefaultCheckThreshold {

@@ -8,8 +8,11 @@ import (
 // it, and it stops after its keep-alive time. A listener neither starts it nor keeps it running, unless the
 // listener watches a resource.
 
-// drainIfIdle drains the process c for k if it starts on demand and is idle.
+// drainIfIdle drains the process c for k if it is idle, and if it starts on demand or only lists the upstream.
 func (up *upstream) drainIfIdle(k sessionKey, c *stdio.Child) {
+	if up.isListing(k) {
+		c.DrainIfIdle(listingLinger)
+	}
 	if !up.settings().StartsOnDemand() {
 		return
 	}

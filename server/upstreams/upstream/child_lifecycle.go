@@ -2,27 +2,18 @@ package upstream
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 )
 
 const (
-	// reconcileInterval is how often claims are reconciled with processes, in addition to after
-	// each change.
-	reconcileInterval = 5 * time.Second
-
 	// fenceInterval is how often processes are checked against this node's lease. Other nodes take
 	// over its claims one lease duration after the lease expires.
 	fenceInterval = 250 * time.Millisecond
-
-	// unusedClaimTimeout is how long a claim may be held while nothing uses it.
-	unusedClaimTimeout = time.Minute
 
 	releaseTimeout = 5 * time.Second
 
@@ -34,43 +25,6 @@ const (
 	failedStartDelay = 250 * time.Millisecond
 )
 
-// requestReconcile triggers a reconciliation by reconcileLoop.
-func (cs *childManager) requestReconcile() {
-	wait.Wake(cs.reconcileNow)
-}
-
-// reconcileLoop reconciles this node's processes and connections with its claims, until ctx ends.
-func (cs *childManager) reconcileLoop(ctx context.Context) {
-	if cs.ups.hosting.claims == nil {
-		return
-	}
-	tick := aligned.NewTicker(reconcileInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-cs.reconcileNow:
-		case <-cs.ups.hosting.changes:
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-		cs.notifyDemand()
-		own, err := cs.ups.hosting.claims.Own()
-		if err != nil {
-			cs.ups.config.Logger.Debug("cannot read process locks", "error", err)
-			continue
-		}
-		cs.table.RemoveLost(cs.claimLost)
-		cs.disconnectLost()
-		for _, claim := range own {
-			cs.reconcileClaim(ctx, claim)
-		}
-		if len(own) > 0 && cs.ups.hosting.runner.OverBudget() && cs.stopLongestIdle(ctx, "") {
-			cs.requestReconcile()
-		}
-	}
-}
-
 // fenceLoop kills processes that run without a claim, until ctx ends. It is separate from
 // reconcileLoop, which can block for a long time while releasing a claim without a leader.
 func (cs *childManager) fenceLoop(ctx context.Context) {
@@ -80,71 +34,6 @@ func (cs *childManager) fenceLoop(ctx context.Context) {
 	for wait.Sleep(ctx, aligned.Next(fenceInterval)) == nil {
 		cs.table.KillFenced(cs.holdsClaim)
 	}
-}
-
-// reconcileClaim reconciles one of this node's claims.
-func (cs *childManager) reconcileClaim(ctx context.Context, claim record.Claim) {
-	if _, held := cs.ups.hosting.claims.Held(claim.Name); !held {
-		return
-	}
-	if alias, slot, ok := record.ParseStandbyClaim(claim.Name); ok {
-		cs.reconcileStandby(ctx, alias, slot, claim)
-		return
-	}
-	alias, slot, ok := record.ParseChildClaim(claim.Name)
-	if !ok {
-		return
-	}
-	if slot == record.ConnectionsSlot {
-		cs.reconcileConnections(ctx, alias, claim)
-		return
-	}
-	up, err := cs.ups.find(alias)
-	switch {
-	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
-	case err != nil:
-		cs.stopAndRelease(ctx, claim.Name)
-	case !up.processes || !up.wantsSlot(slot) || up.isMisplaced(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
-		cs.releaseWhenDrained(ctx, claim)
-	case up.settings().StartsOnDemand():
-	case record.SharedSlot(slot):
-		cs.startSupervisor(ctx, up, claim)
-	case up.claimUnused(claim):
-		cs.releaseWhenDrained(ctx, claim)
-	}
-}
-
-// wantsSlot reports whether the current upstream record calls for the slot.
-func (up *upstream) wantsSlot(slot string) bool {
-	shared := sharesChildren(&up.rec)
-	if shared != record.SharedSlot(slot) {
-		return false
-	}
-	if !shared {
-		return up.rec.SessionMode == modePerSession || !strings.HasPrefix(slot, sessionSlotPrefix)
-	}
-	for n := range up.maxChildren() {
-		if (sessionKey{mode: modeShared, slot: uint32(n)}).childSlot() == slot {
-			return true
-		}
-	}
-	return false
-}
-
-// claimUnused reports whether a claim is older than unusedClaimTimeout and has no session or
-// starting process on this node.
-func (up *upstream) claimUnused(claim record.Claim) bool {
-	if time.Since(claim.Acquired.Time()) < unusedClaimTimeout || up.ups.children.table.Slot(claim.Name).Starting() != nil {
-		return false
-	}
-	up.mu.Lock()
-	defer up.mu.Unlock()
-	for k := range up.sessions {
-		if up.claimName(k) == claim.Name {
-			return false
-		}
-	}
-	return true
 }
 
 // stopAndRelease stops the process of a claim, if any, and then releases the claim.
@@ -163,19 +52,6 @@ func (cs *childManager) stopAndRelease(ctx context.Context, name string) {
 		return
 	}
 	cs.table.Remove(sl)
-}
-
-// claimLost reports whether neither the named claim nor its standby claim is assigned to this node,
-// regardless of the lease.
-func (cs *childManager) claimLost(name string) bool {
-	alias, slot, _ := record.ParseChildClaim(name)
-	for _, name := range []string{name, record.StandbyClaim(alias, slot)} {
-		claim, err := cs.ups.hosting.claims.Known(name)
-		if err == nil && claim.Node == cs.ups.hosting.self || err != nil && fault.Of(err) != fault.NotFound {
-			return false
-		}
-	}
-	return true
 }
 
 // startSupervisor starts a supervisor, which keeps a shared process running while this node holds
@@ -199,7 +75,7 @@ func (cs *childManager) startLoop(ctx context.Context, claim record.Claim, once 
 			cs.mu.Lock()
 			delete(cs.supervised, claim.Name)
 			cs.mu.Unlock()
-			cs.requestReconcile() // a new supervisor may be needed
+			cs.requestReconcile(claim.Name) // a new supervisor may be needed
 		}()
 		for ctx.Err() == nil && once() {
 		}

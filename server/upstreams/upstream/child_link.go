@@ -28,6 +28,7 @@ type childLink struct {
 
 	drainExpired atomic.Pointer[time.Duration] // the timeout of a drain that has ended with running calls
 	abandonedAt  atomic.Int64                  // in Unix nanoseconds; see recordSilence
+	mayHang      chan struct{}                 // capacity 1; see hangDetector.isCalm
 }
 
 // send writes one message to the process. It writes nothing unless this node holds the claim.

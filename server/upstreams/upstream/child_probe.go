@@ -25,6 +25,15 @@ func (ch *channel) probeWhenIdle(c *stdio.Child, st *sessionState) {
 		now := ch.up.settings()
 		k := now.checks
 		h.SetThreshold(k.threshold)
+		if !k.probes && hang.isCalm() {
+			select {
+			case <-hang.link.mayHang:
+			case <-now.outdated:
+			case <-ch.mux.Done():
+				return
+			}
+			continue
+		}
 		pause := hangCheckInterval
 		if k.probes {
 			pause = max(0, k.interval-took)

@@ -16,16 +16,18 @@ func (up *upstream) wantsStandby(slot string) bool {
 }
 
 // reconcileStandby reconciles a standby claim.
-func (cs *childManager) reconcileStandby(ctx context.Context, alias, slot string, claim record.Claim) {
+func (r *reconciliation) reconcileStandby(ctx context.Context, alias, slot string, claim record.Claim) {
+	cs := r.manager
 	up, err := cs.ups.find(alias)
 	_, owns := cs.ups.hosting.claims.Held(record.ChildClaim(alias, slot))
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
 	case err != nil || !up.wantsStandby(slot) || up.cannotStart(cs.table.Slot(record.ChildClaim(alias, slot))):
-		cs.releaseStandby(ctx, alias, slot, claim)
+		r.releases.Go(func() { cs.releaseStandby(ctx, alias, slot, claim) })
 	case owns:
 		if sl := cs.table.Slot(record.ChildClaim(alias, slot)); !sl.HasStandby() && sl.Starting() == nil {
-			cs.release(ctx, claim) // promoted, so another node may start a new standby
+			// The standby was promoted, so another node may start a new standby.
+			r.releases.Go(func() { cs.release(ctx, claim) })
 		}
 	default:
 		cs.startLoop(ctx, claim, func() bool { return cs.runStandbyOnce(ctx, alias, slot, claim) })
@@ -93,7 +95,7 @@ func (up *upstream) promote(k sessionKey) *sessionState {
 	}
 	up.metrics.tookOver()
 	up.log.Info("standby has taken over", "claim", name, "pid", s.Child.Proc.PID(), "token", token, "waited", age.Round(time.Millisecond).String())
-	cs.requestReconcile() // to release the standby claim
+	cs.requestReconcile(name) // to release the standby claim
 	return s.Session.(*sessionState)
 }
 

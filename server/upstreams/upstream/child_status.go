@@ -89,7 +89,7 @@ func (r *forwarder) serveHealth(_ context.Context, _ peer.From, q *peerproto.Sta
 
 // slotsOf returns the slots of an upstream, sorted by name.
 func (cs *childManager) slotsOf(alias string) []*stdio.Slot {
-	return cs.table.Slots(record.ChildClaim(alias, ""))
+	return cs.table.Slots(alias)
 }
 
 func processOf(sl *stdio.Slot) Process {

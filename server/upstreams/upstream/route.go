@@ -300,8 +300,11 @@ func (up *upstream) endHeld(ctx context.Context, k sessionKey, c *Caller) {
 
 // listenRouted listens to the caller's process or connection, on any node, until the stream ends.
 func (l *listener) listenRouted(ctx context.Context, up *upstream) error {
-	if err := l.awaitWhile(ctx, func() bool { return up.processes && up.isUnclaimed(up.childKey(l.caller)) }); err != nil {
-		return err
+	if up.processes {
+		k := up.childKey(l.caller)
+		if err := l.awaitWhile(ctx, up.claimName(k), func() bool { return up.isUnclaimed(k) }); err != nil {
+			return err
+		}
 	}
 	_, err := route(ctx, up, l.caller, nil, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, l.listenHeld(ctx, up, k) },
 		func(up *upstream, claim record.Claim) (struct{}, error) {

@@ -56,7 +56,7 @@ func (up *upstream) update(old *settings, rec *record.Upstream) bool {
 		up.balancer.requestComparison()
 	}
 	close(old.outdated)
-	up.ups.children.requestReconcile() // a process or a standby may no longer be needed
+	up.ups.children.requestFullReconcile() // a process or a standby may no longer be needed
 	return true
 }
 

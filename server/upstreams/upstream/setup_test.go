@@ -67,11 +67,26 @@ type TestChildren struct {
 	Self    string
 	Claims  Claims
 	Changes <-chan struct{}
+	Changed func() (claims []string, all bool) // nil reports all claims
 	Peers   Peers
 	Others  func() []string
 	Runner  *process.Runner
 	Command func(name string) (process.Command, bool)
 	Present func(context.Context, record.Principal) bool
+}
+
+type fakeChanges struct {
+	signal <-chan struct{}
+	take   func() ([]string, bool)
+}
+
+func (c fakeChanges) Changes() <-chan struct{} { return c.signal }
+
+func (c fakeChanges) TakeChanges() (claims []string, all bool) {
+	if c.take == nil {
+		return nil, true
+	}
+	return c.take()
 }
 
 // NewTest calls New with the options and dependencies in c.
@@ -80,7 +95,7 @@ func NewTest(c TestConfig) *Upstreams {
 	if k.Runner == nil {
 		k.Runner = process.NewRunner(process.Config{})
 	}
-	h := Hosting{k.Self, k.Claims, k.Changes, k.Peers, k.Runner, nil, namedCommands{find: k.Command}, k.Present, func(string, record.Principal, HostUse) {}}
+	h := Hosting{k.Self, k.Claims, fakeChanges{k.Changes, k.Changed}, k.Peers, k.Runner, nil, namedCommands{find: k.Command}, k.Present, func(string, record.Principal, HostUse) {}}
 	if k.Command == nil {
 		h.programs = NoHosting().programs
 	}

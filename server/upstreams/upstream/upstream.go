@@ -94,6 +94,8 @@ type upstream struct {
 
 	resourceListeners atomic.Int32 // listeners that watch a resource of a process; see drainIfIdle
 
+	processChecks processChecks
+
 	progress      progressMode
 	streams       sessionStreams
 	sessionChecks sessionChecks // rate-limits checks for lost sessions; see renewIfLost

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
 // A Table holds the slots and the running processes of a node. It is safe for concurrent use.
@@ -15,41 +16,76 @@ type Table struct {
 
 	mu       sync.Mutex
 	slots    map[string]*Slot // by claim
+	groups   map[group]map[*Slot]bool
 	running  map[*Child]bool
 	commands map[string]*commandState // by command name
+}
+
+// A group is the slots of an upstream's listing processes, or its other slots.
+type group struct {
+	alias   string
+	listing bool
+}
+
+var catalogOwner = record.OwnerOf(record.Catalog)
+
+func groupOf(claim string) group {
+	alias, slot, _ := record.ParseChildClaim(claim)
+	return group{alias, record.SlotOwner(slot) == catalogOwner}
 }
 
 // NewTable returns an empty table. threshold is the failure threshold of a slot until its first
 // process starts.
 func NewTable(threshold int) *Table {
-	return &Table{threshold: threshold, slots: make(map[string]*Slot), running: make(map[*Child]bool), commands: make(map[string]*commandState)}
+	return &Table{
+		threshold: threshold,
+		slots:     make(map[string]*Slot),
+		groups:    make(map[group]map[*Slot]bool),
+		running:   make(map[*Child]bool),
+		commands:  make(map[string]*commandState),
+	}
 }
 
 // Slot returns the slot for the named claim, and creates it if necessary.
 func (t *Table) Slot(name string) *Slot {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	sl := t.slots[name]
-	if sl == nil {
-		sl = &Slot{Name: name}
-		sl.Health.SetThreshold(t.threshold)
-		t.slots[name] = sl
+	if sl := t.slots[name]; sl != nil {
+		return sl
 	}
+	sl := &Slot{Name: name}
+	sl.Health.SetThreshold(t.threshold)
+	t.slots[name] = sl
+	g := groupOf(name)
+	if t.groups[g] == nil {
+		t.groups[g] = make(map[*Slot]bool)
+	}
+	t.groups[g][sl] = true
 	return sl
 }
 
-// Slots returns the slots whose names start with prefix, sorted by name.
-func (t *Table) Slots(prefix string) []*Slot {
-	var list []*Slot
+// Slots returns the slots of an upstream, sorted by name.
+func (t *Table) Slots(alias string) []*Slot {
+	list := t.ListingSlots(alias)
 	t.mu.Lock()
-	for name, sl := range t.slots {
-		if strings.HasPrefix(name, prefix) {
-			list = append(list, sl)
-		}
-	}
+	list = slices.AppendSeq(list, maps.Keys(t.groups[group{alias, false}]))
 	t.mu.Unlock()
 	slices.SortFunc(list, func(a, b *Slot) int { return cmp.Compare(a.Name, b.Name) })
 	return list
+}
+
+// ListingSlots returns the slots of the processes with which the catalog lists an upstream.
+func (t *Table) ListingSlots(alias string) []*Slot {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.groups[group{alias, true}]))
+}
+
+// Names returns the claim names of all slots.
+func (t *Table) Names() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.slots))
 }
 
 // Running returns the children whose processes have not exited.
@@ -93,27 +129,31 @@ func (t *Table) Exited(c *Child) {
 func (t *Table) Remove(sl *Slot) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.slots[sl.Name] == sl {
-		delete(t.slots, sl.Name)
+	if t.slots[sl.Name] != sl {
+		return
+	}
+	delete(t.slots, sl.Name)
+	g := groupOf(sl.Name)
+	delete(t.groups[g], sl)
+	if len(t.groups[g]) == 0 {
+		delete(t.groups, g)
 	}
 }
 
-// RemoveLost drops the slots of claims that were taken from this node, once their processes have
+// RemoveIfLost drops the named slot if its claim was taken from this node and its process has
 // exited. The new holder reports on the process from then on.
-func (t *Table) RemoveLost(lost func(claim string) bool) {
-	for _, sl := range t.Slots("") {
-		if lost(sl.Name) && sl.blockIfEmpty() {
-			t.Remove(sl)
-		}
+func (t *Table) RemoveIfLost(name string, lost func(claim string) bool) {
+	t.mu.Lock()
+	sl := t.slots[name]
+	t.mu.Unlock()
+	if sl != nil && lost(name) && sl.blockIfEmpty() {
+		t.Remove(sl)
 	}
 }
 
-// KillFenced kills the processes whose claims this node no longer holds. held is called with the
-// table locked.
+// KillFenced kills the processes whose claims this node no longer holds. It does not wait for them to exit.
 func (t *Table) KillFenced(held func(*Child) bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for c := range t.running {
+	for _, c := range t.Running() {
 		if !held(c) {
 			c.MarkStopping()
 			c.Proc.Kill("this node lost the lock on the process")
