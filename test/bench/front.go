@@ -550,7 +550,7 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 		if !strings.Contains(o.config, "access:") { // the benchmarks of roles enforce them later
 			config += "\naccess: {mode: open}\n"
 		}
-		config = strings.Replace(config, "commands: {", "commands: {"+o.commands, 1)
+		config = strings.Replace(config, "commands: {", o.upstreams+"commands: {"+o.commands, 1)
 		if o.scim {
 			config = strings.Replace(config, "{bench: {", fmt.Sprintf("{bench: {scim: {token_file: %s, groups: displayName}, ", file("jwt.key")), 1)
 		}

@@ -45,6 +45,9 @@ type options struct {
 	members  int    // state: nodes
 	rate     int    // members: calls per second at each node
 	profile  string // production, members, config-apply, scale, sizing, scim, soak: directory for profiles of the nodes
+
+	upstreams string // more keys of upstreams for the nodes of startFront, each followed by a comma
+	processes int    // rolling: stdio processes in the cluster
 }
 
 // origin returns the URL of the MCP listener at addr.
@@ -74,7 +77,7 @@ var core = []benchmark{
 }
 
 // alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `make bench-moved`, `make soak`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}, {"scale", benchScale}, {"idle", benchIdle}, {"scim", benchSCIM}, {"sizing", benchSizing}, {"stream-memory", benchStreamMemory}, {"members", benchMembers}, {"state", benchState}, {"width", benchWidth}}
+var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}, {"scale", benchScale}, {"idle", benchIdle}, {"scim", benchSCIM}, {"sizing", benchSizing}, {"stream-memory", benchStreamMemory}, {"members", benchMembers}, {"state", benchState}, {"width", benchWidth}, {"rolling", benchRolling}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -137,6 +140,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&o.vmcp, "vmcp", "", "tools-call: the vmcp of ToolHive; empty: found in PATH, or left out")
 	flags.IntVar(&o.sessions, "sessions", 1_000_000, "sessions, snapshot, state: how many")
 	flags.IntVar(&o.members, "nodes", nodes, "state: the size of the cluster")
+	flags.IntVar(&o.processes, "processes", 3000, "rolling: the number of stdio processes")
 	flags.IntVar(&o.rate, "rate", 300, "members: calls per second at each node")
 	flags.IntVar(&o.detached, "detached", 10_000, "detached-memory: the number of calls")
 	flags.StringVar(&o.cases, "cases", productionCaseNames(), "production: the cases to measure")

@@ -54,7 +54,27 @@ func benchWidth(ctx context.Context, o options) error {
 	if err != nil {
 		return fmt.Errorf("invalid -rows: %w", err)
 	}
-	sections := selectedSections(widthSections(), selects)
+	var errs []error
+	if slices.ContainsFunc(widthSections(), func(s widthSection) bool { return s.matches(selects) }) {
+		errs = append(errs, benchFeatures(ctx, o, selectedSections(widthSections(), selects)))
+		fmt.Println()
+	}
+	if selectsProcesses(selects) {
+		errs = append(errs, benchProcesses(ctx, o))
+	}
+	if len(errs) == 0 {
+		return fmt.Errorf("invalid -rows: no row matches %q", o.rows)
+	}
+	return errors.Join(errs...)
+}
+
+// matches reports whether selects matches a row of s.
+func (s *widthSection) matches(selects *regexp.Regexp) bool {
+	return slices.ContainsFunc(slices.Concat(s.changes, s.repeats), func(r widthRow) bool { return selects.MatchString(r.name()) })
+}
+
+// benchFeatures prints the table of the rows in sections.
+func benchFeatures(ctx context.Context, o options, sections []widthSection) error {
 	usual, usualErr := measureWidth(ctx, o, sections, 1)
 	large, largeErr := measureWidth(ctx, o, sections, 10)
 	fmt.Printf("CPU milliseconds of the nodes and the CLI; %s\n\n", machine())
