@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/upstreams/placement"
 )
 
@@ -93,6 +94,38 @@ func TestThePoolCountsReleasesLostNodesAndEarlierTerms(t *testing.T) {
 		time.Sleep(3 * placement.Lease)
 		if started := fill(); started != limit/2 {
 			t.Errorf("the loss of one of two nodes makes room for %d children", started)
+		}
+	})
+}
+
+func TestConcurrentPlacementsShareCommitsAndRespectTheLimit(t *testing.T) {
+	const users, limit = 200, 150
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "n1", "n2", "n3")
+		settle()
+		// One commit after another would outlast find.
+		c.commitTime.Store(int64(time.Second))
+		var names []string
+		for user := range users {
+			name := record.ChildClaim("mem", fmt.Sprint("s", user))
+			names = append(names, name, name)
+		}
+		claims := supervise.Map(names, func(name string) record.Claim {
+			claim, err := c.nodes[1].find(name, limit)
+			if err != nil && fault.Of(err) != fault.Overloaded {
+				t.Errorf("%s: %v", name, err)
+			}
+			return claim
+		})
+		load := make(map[string]int)
+		for pair := range slices.Chunk(claims, 2) {
+			if pair[0].Token != pair[1].Token {
+				t.Errorf("two requests for one child got %v", pair)
+			}
+			load[pair[0].Node]++
+		}
+		if load["n1"] != limit/3 || load["n2"] != limit/3 || load["n3"] != limit/3 {
+			t.Errorf("the children are on %v", load)
 		}
 	})
 }

@@ -26,14 +26,14 @@ import (
 // still counts as expired afterward.
 const forgetAfter = 10 * takeAfter
 
-// releaseBatch is the number of a lost node's claims that the leader releases concurrently, so that they share a commit.
-const releaseBatch = 128
+// commitBatch is the number of claims that the leader assigns or releases concurrently, so that they share a commit.
+const commitBatch = 128
 
 // terms holds the current term while this node leads, and nil otherwise.
 type terms struct{ now atomic.Pointer[term] }
 
-// A term is the leader's placement state for one Raft term. Placement decisions are serialized, so
-// that the counts behind a decision still hold when its command is applied.
+// A term is the leader's placement state for one Raft term. Placement decisions are serialized, and each
+// counts the claims of earlier decisions, whether or not they are committed yet.
 type term struct {
 	p      *Placement
 	number raftnode.Term
@@ -42,12 +42,14 @@ type term struct {
 
 	deciding chan struct{} // serializes placement decisions, which commit; a mutex would stop virtual time
 	census   *census       // nil until the first decision; see read
+	placing  chan struct{} // limits the requests that are being decided or committed
 
 	changed          keyed.Pending // claims that census has yet to read
 	upstreamsChanged atomic.Bool
 
-	mu    sync.Mutex
-	heard map[record.ID]lastRenewal // last renewal, by process
+	mu         sync.Mutex
+	heard      map[record.ID]lastRenewal // last renewal, by process
+	committing map[string]record.Claim   // new claims without a token, by name; see placed
 }
 
 // A lastRenewal records when a process last renewed its lease.
@@ -58,7 +60,16 @@ type lastRenewal struct {
 
 // lead is the leader task. It periodically reassigns the claims of lost nodes.
 func (p *Placement) lead(ctx context.Context, number raftnode.Term) error {
-	t := &term{p: p, number: number, ctx: ctx, begun: time.Now(), deciding: make(chan struct{}, 1), heard: make(map[record.ID]lastRenewal)}
+	t := &term{
+		p:          p,
+		number:     number,
+		ctx:        ctx,
+		begun:      time.Now(),
+		deciding:   make(chan struct{}, 1),
+		placing:    make(chan struct{}, commitBatch),
+		heard:      make(map[record.ID]lastRenewal),
+		committing: make(map[string]record.Claim),
+	}
 	p.terms.now.Store(t)
 	defer p.terms.now.CompareAndSwap(t, nil)
 	tick := aligned.NewTicker(renewEvery)
@@ -129,6 +140,9 @@ func (t *term) read(ctx context.Context) (*fsm.View, error) {
 	// The view must be opened afterward, so that it includes these changes.
 	names, all := t.changed.Take()
 	upstreamsChanged := t.upstreamsChanged.Swap(false)
+	t.mu.Lock()
+	committing := slices.Collect(maps.Values(t.committing))
+	t.mu.Unlock()
 	view, _, err := t.p.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		t.census = nil
@@ -143,6 +157,11 @@ func (t *term) read(ctx context.Context) (*fsm.View, error) {
 		t.census = nil
 		view.Close()
 		return nil, err
+	}
+	for _, claim := range committing {
+		if _, committed := t.census.claims[claim.Name]; !committed {
+			t.census.put(claim)
+		}
 	}
 	if upstreamsChanged {
 		clear(t.census.takeover)
@@ -257,37 +276,83 @@ func noNodeError(command string, offered int) *fault.Error {
 	return fault.New(fault.Unavailable, "no other node with the command %q is available", command).After(time.Second)
 }
 
-// placed handles a placeRequest on the leader.
+// placed handles a placeRequest on the leader. A new claim on an isolated child is committed after the decision,
+// so that many users can start their processes without waiting for each other's commits.
 func (p *Placement) placed(ctx context.Context, q placeRequest) (placeResponse, error) {
 	t, err := p.leads()
 	if err != nil {
 		return placeResponse{}, err
 	}
+	select {
+	case t.placing <- struct{}{}:
+		defer func() { <-t.placing }()
+	case <-ctx.Done():
+		return placeResponse{}, errNotPlaced()
+	}
+	claim, err := t.decide(ctx, q)
+	if err != nil || claim.Token != 0 {
+		return placeResponse{Claim: claim}, err
+	}
+	defer func() {
+		t.mu.Lock()
+		delete(t.committing, claim.Name)
+		t.mu.Unlock()
+		// The census must not count a claim whose commit has failed.
+		t.changed.Add(claim.Name)
+	}()
+	claim, err = t.commit(ctx, claim, record.Claim{})
+	return placeResponse{Claim: claim}, err
+}
+
+// errNotPlaced returns the error for a claim that is not known to have a holder yet.
+func errNotPlaced() error {
+	return fault.New(fault.Unavailable, "the leader has not assigned the process to a node in time").
+		WithHint("the request did not run; try again, and check the cluster with: mcpraft status").After(time.Second)
+}
+
+// decide returns the claim for q. If that claim has no token, it is in t.committing, and the caller must commit it.
+func (t *term) decide(ctx context.Context, q placeRequest) (record.Claim, error) {
 	alias, slot, ok := record.ParseChildClaim(q.Name)
 	if !ok {
-		return placeResponse{}, fault.New(fault.Invalid, "invalid process name %q", q.Name)
+		return record.Claim{}, fault.New(fault.Invalid, "invalid process name %q", q.Name)
 	}
 	t.deciding <- struct{}{}
 	defer func() { <-t.deciding }()
 	view, err := t.read(ctx)
 	if err != nil {
-		return placeResponse{}, err
+		return record.Claim{}, err
 	}
 	defer view.Close()
-	claim, err := view.Claim(q.Name)
+	old, err := view.Claim(q.Name)
+	isNew := fault.Of(err) == fault.NotFound && q.Token == 0
 	switch {
-	case fault.Of(err) == fault.NotFound && q.Token == 0:
-		if err := t.within(alias, slot, q.Limit); err != nil {
-			return placeResponse{}, err
+	case isNew:
+		if claim, counted := t.census.claims[q.Name]; counted && claim.Token == 0 {
+			// Another request is committing it.
+			return record.Claim{}, errNotPlaced()
 		}
-		return t.give(ctx, view, q, record.Claim{Name: q.Name})
+		if err := t.within(alias, slot, q.Limit); err != nil {
+			return record.Claim{}, err
+		}
 	case err != nil:
-		return placeResponse{}, err
-	case q.Token == claim.Token, q.Token == 0 && t.gone(view, holderOf(claim)):
-		return t.give(ctx, view, q, claim)
-	default:
-		return placeResponse{Claim: claim}, nil
+		return record.Claim{}, err
+	case q.Token == old.Token:
+	case q.Token != 0 || !t.gone(view, holderOf(old)):
+		return old, nil
 	}
+	to, err := t.successor(view, q.Name, q.Command, q.From, q.Full...)
+	if err != nil {
+		return record.Claim{}, err
+	}
+	if !isNew || record.SharedSlot(slot) {
+		return t.give(ctx, q.Name, old, to)
+	}
+	claim := record.Claim{Name: q.Name, Node: to.Node, Process: to.Process}
+	t.census.put(claim)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.committing[claim.Name] = claim
+	return claim, nil
 }
 
 // within returns an error if another child would exceed the upstream's limit or the principal's
@@ -319,25 +384,25 @@ func (t *term) within(alias, wanted string, limit int) error {
 		WithHint("the request did not run; try again after sessions have ended, or allow more processes: mcpraft upstreams set %s --pool-size %d", alias, 2*limit).WithDetail("upstream", alias).After(time.Second)
 }
 
-// give assigns a claim to the best node. t.deciding must be held.
-func (t *term) give(ctx context.Context, view *fsm.View, q placeRequest, claim record.Claim) (placeResponse, error) {
-	to, err := t.successor(view, q.Name, q.Command, q.From, q.Full...)
+// give assigns the named claim to a member. old is the zero value if the claim is new. t.deciding must be held.
+func (t *term) give(ctx context.Context, name string, old record.Claim, to record.Member) (record.Claim, error) {
+	claim, err := t.commit(ctx, record.Claim{Name: name, Node: to.Node, Process: to.Process}, old)
 	if err != nil {
-		return placeResponse{}, err
+		return record.Claim{}, err
 	}
-	return t.giveTo(ctx, claim, to)
+	t.census.put(claim)
+	return claim, nil
 }
 
-func (t *term) giveTo(ctx context.Context, claim record.Claim, to record.Member) (placeResponse, error) {
-	given := record.Claim{Name: claim.Name, Node: to.Node, Process: to.Process}
-	revision, err := t.propose(ctx, &fsm.AcquireClaim{Claim: given, Replaces: claim.Token})
+// commit replaces old with claim, and returns claim with its token.
+func (t *term) commit(ctx context.Context, claim, old record.Claim) (record.Claim, error) {
+	revision, err := t.propose(ctx, &fsm.AcquireClaim{Claim: claim, Replaces: old.Token})
 	if err != nil {
-		return placeResponse{}, err
+		return record.Claim{}, err
 	}
-	given.Token = revision
-	t.census.put(given)
-	t.p.log.Info("child process placed", "claim", given.Name, "node", given.Node, "token", given.Token, "from", claim.Node)
-	return placeResponse{Claim: given}, nil
+	claim.Token = revision
+	t.p.log.Info("child process placed", "claim", claim.Name, "node", claim.Node, "token", claim.Token, "from", old.Node)
+	return claim, nil
 }
 
 func (t *term) propose(ctx context.Context, c fsm.Command) (revision uint64, err error) {
@@ -366,7 +431,7 @@ func (t *term) review(ctx context.Context) error {
 	return nil
 }
 
-// lostClaims returns the claims whose holders are gone, sorted by name.
+// lostClaims returns the committed claims whose holders are gone, sorted by name.
 func (t *term) lostClaims(view *fsm.View) []record.Claim {
 	var lost []record.Claim
 	for h, names := range t.census.byHolder {
@@ -374,7 +439,9 @@ func (t *term) lostClaims(view *fsm.View) []record.Claim {
 			continue
 		}
 		for name := range names {
-			lost = append(lost, t.census.claims[name])
+			if claim := t.census.claims[name]; claim.Token != 0 {
+				lost = append(lost, claim)
+			}
 		}
 	}
 	slices.SortFunc(lost, compareNames)
@@ -396,7 +463,7 @@ func (t *term) revoke(ctx context.Context, view *fsm.View, lost []record.Claim) 
 			return err
 		}
 	}
-	for batch := range slices.Chunk(unwanted, releaseBatch) {
+	for batch := range slices.Chunk(unwanted, commitBatch) {
 		errs := supervise.Map(batch, func(claim record.Claim) error { return t.release(ctx, claim) })
 		if err := cmp.Or(errs...); err != nil {
 			return err
@@ -441,7 +508,7 @@ func (t *term) second(ctx context.Context, view *fsm.View, claim record.Claim) e
 	if err != nil {
 		return nil //nolint:nilerr // no other node can run a standby
 	}
-	_, err = t.giveTo(ctx, record.Claim{Name: record.StandbyClaim(alias, slot)}, to)
+	_, err = t.give(ctx, record.StandbyClaim(alias, slot), record.Claim{}, to)
 	return err
 }
 
@@ -470,6 +537,6 @@ func (t *term) replace(ctx context.Context, view *fsm.View, claim record.Claim) 
 	if err != nil {
 		return nil //nolint:nilerr // the claim stays with its node, which may return
 	}
-	_, err = t.giveTo(ctx, claim, to)
+	_, err = t.give(ctx, claim.Name, claim, to)
 	return err
 }

@@ -156,6 +156,10 @@ func (p *Placement) Find(ctx context.Context, name, command string, limit int, f
 		if err == nil {
 			err = fault.New(fault.Unavailable, "the process that node %s ran before its restart has not been reassigned yet", claim.Node).After(time.Second)
 		}
+		if fault.Of(err) == fault.OutcomeUnknown {
+			// Only the placement is uncertain. The caller's own request has not been sent.
+			err = errNotPlaced()
+		}
 		if wait.SleepOr(ctx, askEvery, moved) != nil {
 			return record.Claim{}, err
 		}

@@ -26,6 +26,8 @@ type cluster struct {
 	t     *testing.T
 	alone atomic.Bool
 
+	commitTime atomic.Int64 // how long a proposal takes, in nanoseconds
+
 	mu     sync.Mutex
 	log    []fsm.Entry
 	truth  *fsm.Machine
@@ -181,6 +183,7 @@ func (n *node) Propose(_ context.Context, r raftnode.Request) (raftnode.Receipt,
 	if n.isCut() {
 		return raftnode.Receipt{}, fault.New(fault.NoLeader, "no leader")
 	}
+	time.Sleep(time.Duration(n.c.commitTime.Load()))
 	outcome := n.c.append(r.Term, r.Command)
 	return raftnode.Receipt{Outcome: outcome}, outcome.Err()
 }
