@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -88,6 +89,7 @@ type childManager struct {
 	ups          *Upstreams
 	reconcileNow chan struct{} // capacity 1; triggers a check of the claims in requested
 	requested    keyed.Pending
+	launches     chan struct{} // see beginLaunch
 
 	stopping    atomic.Bool // see leaving
 	pausedUntil atomic.Pointer[time.Time]
@@ -106,6 +108,7 @@ func newChildManager(u *Upstreams) *childManager {
 	return &childManager{
 		ups:          u,
 		reconcileNow: make(chan struct{}, 1),
+		launches:     make(chan struct{}, runtime.GOMAXPROCS(0)),
 		table:        stdio.NewTable(DefaultCheckThreshold),
 		minIdle:      minIdleForMemory,
 		supervised:   make(map[string]bool),
@@ -187,7 +190,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if err != nil {
 		return nil, nil, err
 	}
-	ch, started, err := up.startChild(k, claim, sl, command, home, !ran)
+	ch, started, err := up.startChild(ctx, k, claim, sl, command, home, !ran)
 	if err != nil {
 		home.Close(ctx)
 		return nil, nil, err
@@ -275,8 +278,13 @@ func (up *upstream) startFailed(sl *stdio.Slot, err error) error {
 
 // startChild starts the process for k under the named claim. first is set if the command has not
 // yet run on this node.
-func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, home *homes.Home, first bool) (*channel, *stdio.Child, error) {
+func (up *upstream) startChild(ctx context.Context, k sessionKey, name string, sl *stdio.Slot, command process.Command, home *homes.Home, first bool) (*channel, *stdio.Child, error) {
 	o := &up.ups.hosting
+	endLaunch, err := up.ups.children.beginLaunch(ctx)
+	if err != nil {
+		return nil, nil, errNotHeld(name)
+	}
+	defer endLaunch()
 	token, held := o.claims.Held(name)
 	if !held || up.ups.children.leaving() {
 		return nil, nil, errNotHeld(name)

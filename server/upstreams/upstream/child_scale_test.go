@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -35,6 +36,9 @@ type crowdedNode struct {
 	expired  atomic.Bool   // the lease
 	disabled atomic.Bool   // the upstream
 	leader   chan struct{} // releases wait until it is closed
+
+	launching  atomic.Int32
+	launchTime atomic.Int64 // in nanoseconds
 }
 
 // withCrowdedNode runs test in virtual time, after the given number of users have started their processes.
@@ -86,6 +90,9 @@ func (n *crowdedNode) call(user int) {
 
 // Start implements process.Simulator.
 func (n *crowdedNode) Start(*process.Command) (net.Conn, int, error) {
+	n.launching.Add(1)
+	defer n.launching.Add(-1)
+	time.Sleep(time.Duration(n.launchTime.Load()))
 	ours, theirs := net.Pipe()
 	pid := n.alive.Add(1)
 	go func() {
@@ -179,6 +186,30 @@ func TestOneReleaseDoesNotWaitForAnother(t *testing.T) {
 		synctest.Wait()
 		if begun := n.releases.Load(); begun != users {
 			t.Errorf("%d of %d releases have begun", begun, users)
+		}
+	})
+}
+
+func TestLaunchesAreLimitedButAHangingLaunchBlocksNoOther(t *testing.T) {
+	withCrowdedNode(t, 1, func(t *testing.T, n *crowdedNode) {
+		cores := runtime.GOMAXPROCS(0)
+		n.launchTime.Store(int64(10 * time.Second))
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		for user := range 2 * cores {
+			calls.Go(func() {
+				if _, err := do(t, n.ups, crowdUser(1+user), "hello", nil); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		if got := int(n.launching.Load()); got != cores {
+			t.Errorf("%d launches have begun on %d cores", got, cores)
+		}
+		time.Sleep(time.Second)
+		if got := int(n.launching.Load()); got != 2*cores {
+			t.Errorf("%d of %d launches have begun while the first ones hang", got, 2*cores)
 		}
 	})
 }

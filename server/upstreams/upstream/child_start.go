@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -29,7 +30,27 @@ const (
 
 	// startQueryTimeout is the timeout for querying another node about a start.
 	startQueryTimeout = time.Second
+
+	// longestLaunch is the time after which a launch no longer delays other launches. It is then probably waiting
+	// for a file system.
+	longestLaunch = 500 * time.Millisecond
 )
+
+// beginLaunch waits until fewer processes are being launched than this node has cores. The launchers of many
+// sandboxes would otherwise leave the node too little CPU time to renew its lease. The caller must call end.
+func (cs *childManager) beginLaunch(ctx context.Context) (end func(), err error) {
+	select {
+	case cs.launches <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	release := sync.OnceFunc(func() { <-cs.launches })
+	timeout := time.AfterFunc(longestLaunch, release)
+	return func() {
+		timeout.Stop()
+		release()
+	}, nil
+}
 
 // startupTimeout returns the startup timeout of a process. It is at least the request timeout and
 // the failover timeout in the upstream record.
