@@ -49,7 +49,12 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		}
 		return c, ok
 	}
-	s.homes = homes.New(s.node, command, func() bool { return s.placement.Leaving() }, homes.Config{Self: s.c.Node.Node, Dir: g.SandboxDir, Logger: s.log})
+	s.homes = homes.New(s.node, command, func() bool { return s.placement.Leaving() }, homes.Config{
+		Self:         s.c.Node.Node,
+		Dir:          g.SandboxDir,
+		DiskIsScarce: func() bool { return s.processes.DiskIsScarce() },
+		Logger:       s.log,
+	})
 	s.placement = placement.New(s.node, s.isOnlyMember, placement.Config{Self: s.c.Node.Node, Process: s.node.Status().Process, Actor: self, Logger: s.log})
 	denied := func(alias string, user record.Principal, h upstream.HostUse) {
 		s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)

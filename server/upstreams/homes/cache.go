@@ -23,7 +23,7 @@ import (
 // like the home.
 
 const (
-	// cacheLifetime is how long a user's cache outlasts its last process, unless it is kept.
+	// cacheLifetime is how long a user's cache outlasts its last process, unless it is kept or the disk is scarce.
 	cacheLifetime = 7 * 24 * time.Hour
 
 	// timestampTick is the longest time for which Linux gives changes the same timestamp.
@@ -176,7 +176,7 @@ func (h *Home) releaseCache() error {
 	return os.RemoveAll(s.path(h.id) + readySuffix)
 }
 
-// expireCache removes the cache of id if no process needs it and it has no data. s.disk must be held.
+// expireCache renames the cache of id for deletion, if no process needs it and it has no data. s.disk must be held.
 func (s *Store) expireCache(view *fsm.View, id record.FilesID) error {
 	if len(s.open[keyOf(id)]) > 0 {
 		return nil
@@ -202,18 +202,25 @@ func (s *Store) expireCache(view *fsm.View, id record.FilesID) error {
 		return err
 	}
 	// Without a lasting home, nothing records whether the cache has data.
-	knownEmpty := exists(home) || u.Files == record.FilesDiscard || u.SessionMode == record.ModePerSession
-	expired := knownEmpty && !id.Shared() && time.Since(info.ModTime()) > cacheLifetime
+	holdsNoData := exists(home) || u.Files == record.FilesDiscard || u.SessionMode == record.ModePerSession
+	unwanted := time.Since(info.ModTime()) > cacheLifetime || s.diskIsScarce()
+	expired := holdsNoData && !id.Shared() && unwanted
 	if removed {
 		s.mu.Lock()
 		delete(s.installing, id.Alias)
 		s.mu.Unlock()
 	}
-	if removed || expired || !hasFiles(cache) {
-		return confine.RemoveAll(cache)
+	if !removed && !expired && hasFiles(cache) {
+		return nil
 	}
-	return nil
+	// Deleting thousands of files would hold s.disk, and so delay the start of every process.
+	if err := confine.RemoveAll(home + expiredSuffix); err != nil {
+		return err
+	}
+	return os.Rename(cache, home+expiredSuffix)
 }
+
+func (s *Store) diskIsScarce() bool { return s.c.DiskIsScarce != nil && s.c.DiskIsScarce() }
 
 // removeFormerCaches removes those of the named shared caches whose upstreams were removed.
 func (s *Store) removeFormerCaches(view *fsm.View, names []string) {

@@ -83,6 +83,7 @@ func TestDataInTheCacheIsKeptWithTheHome(t *testing.T) {
 	w.wantNode(ann, "n1")
 
 	w.check(os.Chtimes(h.cache, time.Time{}, time.Now().Add(-2*cacheLifetime)))
+	w.n1.c.DiskIsScarce = func() bool { return true }
 	w.check(w.n1.scan(t.Context()))
 	if !exists(h.cache + packageDir + "/notes.json") {
 		t.Fatal("the notes have expired")
@@ -116,6 +117,7 @@ func TestACacheGoesAway(t *testing.T) {
 		"disuse": func(w *world, h *Home) {
 			w.check(os.Chtimes(h.cache, time.Time{}, time.Now().Add(-cacheLifetime-time.Hour)))
 		},
+		"scarcity": func(w *world, _ *Home) { w.n1.c.DiskIsScarce = func() bool { return true } },
 		"discard": func(w *world, _ *Home) {
 			w.save(w.n2, ann)
 			w.commit(&fsm.MoveFiles{ID: ann, From: "n2", Others: []string{"n1"}})

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
@@ -25,13 +26,17 @@ const (
 
 	// scanInterval is the longest time between two scans of all files, which expire caches.
 	scanInterval = 6 * time.Hour
+
+	// scarceInterval replaces scanInterval while the disk is scarce.
+	scarceInterval = time.Minute
 )
 
 // Run compares this node's directories with the bindings after each change, until ctx is done.
 func (s *Store) Run(ctx context.Context) error {
 	retry := wait.Backoff{Min: scanPause, Max: scanTimeout}
-	interval := time.NewTicker(scanInterval)
-	defer interval.Stop()
+	tick := aligned.NewTicker(scarceInterval)
+	defer tick.Stop()
+	lastScan := time.Now()
 	for {
 		pause := scanPause
 		err := s.reviewRequested(ctx)
@@ -49,8 +54,11 @@ func (s *Store) Run(ctx context.Context) error {
 		}
 		select {
 		case <-s.wake:
-		case <-interval.C:
-			s.requestScan()
+		case <-tick.C:
+			if time.Since(lastScan) >= scanInterval || s.diskIsScarce() {
+				lastScan = time.Now()
+				s.requestScan()
+			}
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -162,6 +170,32 @@ func (s *Store) reviewEach(ctx context.Context, ids []record.FilesID) error {
 // review carries out a move, a discard or an erasure of the files id, expires their cache, and announces them if they
 // have no binding.
 func (s *Store) review(ctx context.Context, id record.FilesID) error {
+	expireErr := s.settleAndExpire(ctx, id)
+	// The marker outlasts the cache, so that a scan finds what a crash leaves.
+	if err := confine.RemoveAll(s.path(id) + expiredSuffix); err != nil {
+		return err
+	}
+	if expireErr != nil {
+		return expireErr
+	}
+
+	s.disk.acquire()
+	defer s.disk.release()
+	if err := s.settle(ctx, id); err != nil { // a discard can have committed meanwhile
+		return err
+	}
+	unused, err := s.announce(ctx, id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if unused != nil {
+		s.unused[keyOf(id)] = *unused
+	} else {
+		delete(s.unused, keyOf(id))
+	}
+	return err
+}
+
+func (s *Store) settleAndExpire(ctx context.Context, id record.FilesID) error {
 	s.disk.acquire()
 	defer s.disk.release()
 	if err := s.settle(ctx, id); err != nil {
@@ -171,17 +205,8 @@ func (s *Store) review(ctx context.Context, id record.FilesID) error {
 	if err != nil {
 		return err
 	}
-	expireErr := s.expireCache(view, id)
-	view.Close()
-	unused, err := s.announce(ctx, id)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if unused != nil {
-		s.unused[keyOf(id)] = *unused
-	} else {
-		delete(s.unused, keyOf(id))
-	}
-	return errors.Join(expireErr, err)
+	defer view.Close()
+	return s.expireCache(view, id)
 }
 
 // candidates returns the files that have a marker on this node, or a pending discard or erasure. It also removes the
@@ -287,7 +312,7 @@ func (s *Store) giveUp(id record.FilesID, m marker, moved bool) error {
 		return err
 	}
 	if !moved || !exists(home) {
-		return removeAll(home, home+cacheSuffix, home+readySuffix, home+markerSuffix)
+		return removeAll(home, home+cacheSuffix, home+expiredSuffix, home+readySuffix, home+markerSuffix)
 	}
 
 	if err := s.examineCache(id); err != nil {

@@ -34,6 +34,9 @@ type Config struct {
 	Self   string // this node's name
 	Dir    string // holds the private directories of sandboxes
 	Logger *slog.Logger
+
+	// DiskIsScarce, if not nil, reports whether idle caches must make room.
+	DiskIsScarce func() bool
 }
 
 // A Store manages the files of stdio servers on one node. It is safe for concurrent use.

@@ -131,3 +131,12 @@ func measureDirs(dirs []string) (size diskSize, complete bool) {
 	}
 	return size, time.Now().Before(deadline)
 }
+
+// DiskIsScarce reports whether the file system of the sandbox directory has reached its warning level.
+func (r *Runner) DiskIsScarce() bool {
+	if r.disk.disk.Levels == nil {
+		return false
+	}
+	space, ok := r.disk.disk.read(r.disk.dir)
+	return ok && space.scarce()
+}
