@@ -197,10 +197,26 @@ func newHTTPTenant(c *clustertest.Cluster) tenant {
 	return newTenant(c, "ann", "mirror")
 }
 
+// callAsNewUser makes the first call of a user. It then revokes the user's token, so that the
+// user's process does not use up the node's tasks.
+func callAsNewUser(c *clustertest.Cluster, name string) {
+	c.T.Helper()
+	user := newTenant(c, name, "browser")
+	user.mustCall("note")
+	_ = user.session.Close() // the revocation ends it anyway
+	if _, _, err := c.Client().RevokeToken(c.T.Context(), &adminapi.RevokeTokenRequest{Name: name}); err != nil {
+		c.T.Fatal(err)
+	}
+}
+
 // awaitStopped waits until bob's process has exited, and a line of status names bob and browser.
+// New users call until the process has exited.
 func awaitStopped(c *clustertest.Cluster, pid string) {
 	c.T.Helper()
+	users := 0
 	clustertest.Eventually(c.T, "the node stops the process", func() bool {
+		users++
+		callAsNewUser(c, fmt.Sprint("new-", users))
 		_, err := os.Stat("/proc/" + pid)
 		return errors.Is(err, fs.ErrNotExist)
 	})
@@ -226,7 +242,7 @@ func TestAHomeThatFillsTheDiskStopsOnlyItsUser(t *testing.T) {
 	bob.mustCall("note")
 
 	awaitStopped(c, bob.mustCall("fill"))
-	newTenant(c, "dee", "browser").mustCall("note")
+	callAsNewUser(c, "dee")
 	_, err := bob.call("note")
 	if err == nil || !strings.Contains(err.Error(), "mcpraft upstreams files") {
 		t.Errorf("got %v, want a rejection that names the command to recover", err)
@@ -260,7 +276,7 @@ func TestALeakOfThreadsStopsOnlyItsProcess(t *testing.T) {
 	}
 
 	awaitStopped(c, bob.mustCall("leak"))
-	newTenant(c, "dee", "browser").mustCall("note")
+	callAsNewUser(c, "dee")
 	if count := bob.awaitNotes(); count != "2" {
 		t.Errorf("bob has %s notes after the restart, want 2", count)
 	}
