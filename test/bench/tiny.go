@@ -33,8 +33,9 @@ const tinyServer = `while IFS= read -r line; do
 done
 `
 
-// tinyCommands run tinyServer with a variable from a file, and with a path that the node has to watch.
-const tinyCommands = `write: {command: /bin/sh, args: [%[1]s/tiny.sh, write, %[1]s/notes.db], env_files: [KEY=%[1]s/key]}, ` +
+// tinyCommands run tinyServer with a variable from a file, and with paths that the node has to watch. A command
+// that both names a data file and writes to homes would bind all its users to one node.
+const tinyCommands = `write: {command: /bin/sh, args: [%[1]s/tiny.sh, write], env_files: [KEY=%[1]s/key]}, ` +
 	`read: {command: /bin/sh, args: [%[1]s/tiny.sh, read, %[1]s/notes.db], env_files: [KEY=%[1]s/key]}, `
 
 // tinyMemory admits every process. A node counts at least 8 MiB for each, which is far more than tinyServer uses.
