@@ -110,7 +110,9 @@ func (cs *childManager) stopLongestIdle(ctx context.Context, owner string) bool 
 	var longest *stdio.Child
 	for _, c := range cs.table.Running() {
 		_, slot, _ := record.ParseChildClaim(c.Slot.Name)
-		if record.SharedSlot(slot) || owner != "" && record.SlotOwner(slot) != owner || c.Calls() > 0 || c.IsDraining() || c.Slot.Starting() != nil {
+		otherOwner := record.SharedSlot(slot) || owner != "" && record.SlotOwner(slot) != owner
+		busy := c.Calls() > 0 || c.IsDraining() || c.Slot.Starting() != nil
+		if otherOwner || busy {
 			continue
 		}
 		if longest == nil || c.Idle() > longest.Idle() {

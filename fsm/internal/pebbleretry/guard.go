@@ -1,4 +1,6 @@
-package fsm
+// Package pebbleretry bounds the retries of Pebble's flushes and compactions. It uses the clock and a goroutine,
+// which package fsm must not, and has no effect on what a database contains.
+package pebbleretry
 
 import (
 	"context"
@@ -23,8 +25,10 @@ const (
 	maxFlushTries = 4               // while Open or a restore waits for the flush
 )
 
-// background tracks the failures of Pebble's flushes and compactions.
-type background struct {
+// A Guard tracks the failures of one database. It is safe for concurrent use.
+type Guard struct {
+	makeRoom   func()
+	opening    atomic.Bool
 	stuck      chan error // capacity 1; receives the reason why a caller must stop waiting for a flush
 	hasFlushed atomic.Bool
 
@@ -35,67 +39,78 @@ type background struct {
 	pause         wait.Backoff
 }
 
-func newBackground() *background {
-	return &background{stuck: make(chan error, 1), pause: wait.Backoff{Min: minRetryPause, Max: maxRetryPause}}
+// New returns a Guard. It calls makeRoom if the disk is full during Open, before the write is repeated.
+func New(makeRoom func()) *Guard {
+	return &Guard{makeRoom: makeRoom, stuck: make(chan error, 1), pause: wait.Backoff{Min: minRetryPause, Max: maxRetryPause}}
 }
 
 // giveUp ends the wait of Open or of a restore.
-func (b *background) giveUp(err error) {
+func (g *Guard) giveUp(err error) {
 	select {
-	case b.stuck <- err:
+	case g.stuck <- err:
 	default:
 	}
 }
 
-// flushEnded records the result of a flush. Its error is a failure only if Pebble then reports it to failed,
+// FlushEnded records the result of a flush. Its error is a failure only if Pebble then reports it to Failed,
 // because a flush without output has an error too.
-func (b *background) flushEnded(info pebble.FlushInfo) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.flushErr = info.Err
+func (g *Guard) FlushEnded(info pebble.FlushInfo) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.flushErr = info.Err
 	if info.Err == nil {
-		b.hasFlushed.Store(true)
-		b.flushFailures = 0
-		b.reset()
+		g.hasFlushed.Store(true)
+		g.flushFailures = 0
+		g.reset()
 	}
 }
 
-func (b *background) compactionEnded(info pebble.CompactionInfo) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// CompactionEnded records the result of a compaction.
+func (g *Guard) CompactionEnded(info pebble.CompactionInfo) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if info.Err == nil {
-		b.reset()
+		g.reset()
 	}
 }
 
-func (b *background) reset() {
-	b.failures = 0
-	b.pause.Reset()
+func (g *Guard) reset() {
+	g.failures = 0
+	g.pause.Reset()
 }
 
-// failed records a failure, and reports whether to log it. It selects failure 1, 2, 4, 8 and so on.
-func (b *background) failed(err error) (log bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.failures++
-	if b.flushErr != nil && errors.Is(err, b.flushErr) {
-		b.flushFailures++
+// Failed records a failure, and reports whether to log it. It selects failure 1, 2, 4, 8 and so on.
+func (g *Guard) Failed(err error) (log bool) {
+	if g.opening.Load() && durable.IsFull(err) {
+		g.makeRoom()
 	}
-	if b.flushFailures >= maxFlushTries {
-		b.giveUp(err)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.failures++
+	if g.flushErr != nil && errors.Is(err, g.flushErr) {
+		g.flushFailures++
 	}
-	return bits.OnesCount(b.failures) == 1
+	if g.flushFailures >= maxFlushTries {
+		g.giveUp(err)
+	}
+	return bits.OnesCount(g.failures) == 1
 }
 
 // nextPause returns how long the next attempt must wait.
-func (b *background) nextPause() time.Duration {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.failures == 0 {
+func (g *Guard) nextPause() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.failures == 0 {
 		return 0
 	}
-	return b.pause.Next()
+	return g.pause.Next()
 }
+
+// Opening reports whether Open has begun and has not succeeded.
+func (g *Guard) Opening() bool { return g.opening.Load() }
+
+// Wrap returns the file system that the database must use.
+func (g *Guard) Wrap(fs vfs.FS) vfs.FS { return retryFS{fs, g} }
 
 // retryFS delays the creation of a table after a failure. A pause in Pebble's error callback would block reads
 // and commits, because that callback holds the lock of the database.
@@ -103,71 +118,72 @@ func (b *background) nextPause() time.Duration {
 // It also guards the last writes of an open, which create the WAL and the options file. See abandonIfFull.
 type retryFS struct {
 	vfs.FS
-	store *store
+	guard *Guard
 }
 
 func (fs retryFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasSuffix(name, ".sst") {
-		if pause := fs.store.background.nextPause(); pause > 0 {
+		if pause := fs.guard.nextPause(); pause > 0 {
 			_ = wait.Sleep(context.Background(), pause)
 		}
 		return fs.FS.Create(name, category)
 	}
 	file, err := fs.FS.Create(name, category)
-	if !fs.store.opening.Load() {
+	if !fs.guard.opening.Load() {
 		return file, err
 	}
 	if durable.IsFull(err) {
-		fs.store.o.MakeRoom()
+		fs.guard.makeRoom()
 		file, err = fs.FS.Create(name, category)
 	}
 	if err != nil {
-		return nil, fs.store.abandonIfFull(err)
+		return nil, fs.guard.abandonIfFull(err)
 	}
 	if strings.HasSuffix(name, ".dbtmp") {
-		return optionsFile{file, fs.store}, nil
+		return optionsFile{file, fs.guard}, nil
 	}
 	return file, nil
 }
 
 func (fs retryFS) Rename(from, to string) error {
-	return fs.store.abandonIfFull(fs.FS.Rename(from, to))
+	return fs.guard.abandonIfFull(fs.FS.Rename(from, to))
 }
 
 type optionsFile struct {
 	vfs.File
-	store *store
+	guard *Guard
 }
 
 func (f optionsFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
-	return n, f.store.abandonIfFull(err)
+	return n, f.guard.abandonIfFull(err)
 }
 
-func (f optionsFile) Sync() error { return f.store.abandonIfFull(f.File.Sync()) }
+func (f optionsFile) Sync() error { return f.guard.abandonIfFull(f.File.Sync()) }
 
-func (f optionsFile) Close() error { return f.store.abandonIfFull(f.File.Close()) }
+func (f optionsFile) Close() error { return f.guard.abandonIfFull(f.File.Close()) }
 
 // abandonIfFull returns err, unless the disk is full after an open has flushed. It then fails the open and never
 // returns, so the directory stays locked until the process exits. If Pebble received the error, it would free
 // the caches that the goroutines of the flush still use, and those would panic.
-func (s *store) abandonIfFull(err error) error {
-	if !s.opening.Load() || !durable.IsFull(err) || !s.background.hasFlushed.Load() {
+func (g *Guard) abandonIfFull(err error) error {
+	if !g.opening.Load() || !durable.IsFull(err) || !g.hasFlushed.Load() {
 		return err
 	}
-	s.o.MakeRoom() // for the next start
-	s.background.giveUp(err)
+	g.makeRoom() // for the next start
+	g.giveUp(err)
 	select {}
 }
 
-// openDatabase is like pebble.Open, but fails if the flush of the replayed WAL keeps failing. Pebble cannot
+// Open is like pebble.Open, but fails if the flush of the replayed WAL keeps failing. Pebble cannot
 // cancel an open. An abandoned open therefore retries until the process exits, or closes the database if it
 // succeeds first.
-func (b *background) openDatabase(path string, options *pebble.Options) (*pebble.DB, error) {
+func (g *Guard) Open(path string, options *pebble.Options) (*pebble.DB, error) {
 	type result struct {
 		db  *pebble.DB
 		err error
 	}
+	g.opening.Store(true)
 	opened := make(chan result)
 	abandoned := make(chan struct{})
 	go func() {
@@ -182,15 +198,16 @@ func (b *background) openDatabase(path string, options *pebble.Options) (*pebble
 	}()
 	select {
 	case r := <-opened:
+		g.opening.Store(r.err != nil)
 		return r.db, r.err
-	case err := <-b.stuck:
+	case err := <-g.stuck:
 		close(abandoned)
 		return nil, err
 	}
 }
 
-// flush is like db.Flush, but fails if the flush keeps failing.
-func (b *background) flush(db *pebble.DB) error {
+// Flush is like db.Flush, but fails if the flush keeps failing.
+func (g *Guard) Flush(db *pebble.DB) error {
 	flushed, err := db.AsyncFlush()
 	if err != nil {
 		return err
@@ -198,7 +215,7 @@ func (b *background) flush(db *pebble.DB) error {
 	select {
 	case <-flushed:
 		return nil
-	case err := <-b.stuck:
+	case err := <-g.stuck:
 		return err
 	}
 }
