@@ -48,6 +48,8 @@ func afterEviction(e *process.Eviction) callcause.Step {
 	switch {
 	case e.Trouble == process.OverDisk && t.Installation:
 		return callcause.Step{Advice: "Free up space, or enlarge the disk."}
+	case e.Held && e.OutsideHome:
+		return callcause.Step{Advice: "Enlarge the disk, or delete the files that it has written outside its home, such as in a directory that its command names."}
 	case e.Held:
 		id := record.FilesID{Alias: t.Upstream, User: t.User, Holder: t.Holder}
 		advice := "Enlarge the disk, or delete the files that it has written. To delete its home,"

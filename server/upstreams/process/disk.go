@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -34,9 +33,8 @@ type diskGuard struct {
 	sample func()        // brings the families of the children up to date
 	wake   chan struct{} // capacity 1; signals the first account
 
-	checking    sync.Mutex // held during a check, which can be slow
-	free        int64      // at the last measurement, or at the last check that needed none
-	nodeWritten int64      // see bytesWritten
+	checking sync.Mutex // held during a check, which can be slow
+	free     int64      // at the last measurement, or at the last check that needed none
 
 	mu        sync.Mutex
 	accounts  map[Tenant]*diskAccount
@@ -208,13 +206,11 @@ func (g *diskGuard) measure(space diskSpace, lost int64) {
 	slices.SortFunc(active, func(a, b diskActivity) int { return cmp.Compare(b.written, a.written) })
 	for i := range active {
 		activity := &active[i]
-		grown := activity.measure(space, lost)
-		lost -= grown
-		activity.written = max(activity.written-max(grown, 0), 0)
+		lost -= activity.measure(space, lost)
 		g.enforce(activity.account, space)
 		g.forgetRemovedDirs(*activity)
 	}
-	g.attribute(lost, active)
+	attribute(lost, active)
 	for _, a := range accounts {
 		if lost < 0 {
 			a.elsewhere = max(a.elsewhere+lost, 0)
@@ -231,19 +227,23 @@ func (g *diskGuard) measure(space diskSpace, lost int64) {
 }
 
 // attribute divides a loss of space that the private directories do not explain, such as an export or an open file
-// that was deleted. It divides it among the tenants and the node by their remaining writes.
-func (g *diskGuard) attribute(lost int64, active []diskActivity) {
-	nodeWritten := bytesWritten(os.Getpid())
-	total := nodeWritten - g.nodeWritten
-	g.nodeWritten = nodeWritten
+// that was deleted. Writes also go to pipes and other disks, and other programs fill this disk too. Tenants are
+// therefore charged only if their unexplained writes are about as large as the loss.
+func attribute(lost int64, active []diskActivity) {
+	const maxCopies = 4 // of the same data, as in a pipeline
+	var suspects []diskActivity
+	var total int64
 	for _, activity := range active {
-		total += activity.written
+		if activity.written > 0 && activity.written <= maxCopies*lost {
+			suspects = append(suspects, activity)
+			total += activity.written
+		}
 	}
-	if lost <= 0 || total <= 0 {
+	if total < lost/2 {
 		return
 	}
-	fraction := min(float64(lost)/float64(total), 1)
-	for _, activity := range active {
+	for _, activity := range suspects {
+		fraction := min(float64(lost)/float64(total), 1)
 		activity.account.elsewhere += int64(fraction * float64(activity.written))
 	}
 }
@@ -257,13 +257,15 @@ func (g *diskGuard) enforce(a *diskAccount, space diskSpace) {
 		g.mu.Unlock()
 		return
 	}
+	e := Eviction{Tenant: a.tenant, Trouble: OverDisk, Reason: reason, At: time.Now(), OutsideHome: a.writesOutside(space)}
 	if a.hold == nil {
-		a.hold = &Eviction{Tenant: a.tenant, Trouble: OverDisk, Reason: reason, At: time.Now(), Held: true}
+		a.hold = new(e)
+		a.hold.Held = true
 	}
 	processes := slices.Collect(maps.Keys(a.processes))
 	g.mu.Unlock()
 	for _, p := range processes {
-		p.evict(OverDisk, reason)
+		p.evictAs(e)
 	}
 }
 

@@ -5,6 +5,15 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
+)
+
+const (
+	// maxRewrites is how often a tenant is assumed to rewrite one of its files between two measurements.
+	maxRewrites = 64
+
+	// timestampLag is how far the timestamp of a file can be behind the clock.
+	timestampLag = 20 * time.Millisecond
 )
 
 // A diskAccount follows the files of one tenant, also between its processes.
@@ -18,10 +27,11 @@ type diskAccount struct {
 	hold      *Eviction       // nil while the tenant can start processes
 
 	// diskGuard.checking guards these fields.
-	measured  bool
-	size      diskSize
-	baseline  diskSize // the least size since the disk became scarce
-	elsewhere int64    // estimated growth outside dirs, since the disk became scarce
+	measured   bool
+	measuredAt time.Time
+	size       diskSize
+	baseline   diskSize // the least size since the disk became scarce
+	elsewhere  int64    // estimated growth outside dirs, since the disk became scarce
 }
 
 // writeCounters holds the counters of a child at the last measurement. diskGuard.checking guards them.
@@ -68,10 +78,14 @@ func (p *Process) written() int64 {
 }
 
 // measure updates the size of the account, and returns by how much its directories have grown. lost is the loss of
-// free space that no other account has explained.
-func (d diskActivity) measure(space diskSpace, lost int64) (grown int64) {
+// free space that no other account has explained. It leaves in d.written what the directories cannot explain.
+func (d *diskActivity) measure(space diskSpace, lost int64) (grown int64) {
 	a := d.account
-	size, complete := measureDirs(d.dirs)
+	since := a.measuredAt.Add(-timestampLag)
+	a.measuredAt = time.Now()
+	size, modified, complete := measureDirs(d.dirs, since)
+	written := d.written
+	d.written = max(written-maxRewrites*modified, 0)
 	if !complete && space.cost(size) < space.cost(a.size) {
 		return 0
 	}
@@ -79,7 +93,7 @@ func (d diskActivity) measure(space diskSpace, lost int64) (grown int64) {
 		// Without an earlier size, only what the tenant has written can be new.
 		a.measured = true
 		a.size = size
-		a.size.bytes -= min(size.bytes, d.written, max(lost, 0))
+		a.size.bytes -= min(size.bytes, written, max(lost, 0))
 		a.baseline = a.size
 	}
 	grown = space.cost(size) - space.cost(a.size)
@@ -93,6 +107,9 @@ func (a *diskAccount) growth(space diskSpace) int64 {
 	return space.cost(a.size) - space.cost(a.baseline) + a.elsewhere
 }
 
+// writesOutside reports whether the tenant's growth is mostly outside its directories.
+func (a *diskAccount) writesOutside(space diskSpace) bool { return a.elsewhere > a.growth(space)/2 }
+
 // excess returns why the tenant must stop, or "" if it can run.
 func (a *diskAccount) excess(space diskSpace) string {
 	if !space.scarce() {
@@ -103,7 +120,7 @@ func (a *diskAccount) excess(space diskSpace) string {
 	switch {
 	case space.cost(a.size) <= space.share() && growth <= space.allowance():
 		return ""
-	case a.elsewhere > growth/2:
+	case a.writesOutside(space):
 		return fmt.Sprintf("it had just written about %d MiB outside its home %s", a.elsewhere>>20, when)
 	case space.cost(a.size) > a.size.bytes:
 		return fmt.Sprintf("it had %d files, and the node's disk could hold few more", a.size.files)

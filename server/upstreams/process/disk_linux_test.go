@@ -6,8 +6,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -31,7 +35,7 @@ func newTestDisk(t *testing.T, foreignMiB int64) *testDisk {
 	d.runner = NewRunner(Config{SandboxDir: d.root, Disk: Disk{
 		Levels: func(total uint64) (warning, reserve uint64) { return total / 100 * 15, total / 100 * 5 },
 		space: func() (free, total, freeFiles, files uint64, err error) {
-			size, _ := measureDirs([]string{d.root})
+			size, _, _ := measureDirs([]string{d.root}, time.Time{})
 			return uint64(d.free()), testDiskSize, d.inodes - min(uint64(size.files), d.inodes), d.inodes, nil
 		},
 	}})
@@ -40,7 +44,7 @@ func newTestDisk(t *testing.T, foreignMiB int64) *testDisk {
 }
 
 func (d *testDisk) free() int64 {
-	size, _ := measureDirs([]string{d.root})
+	size, _, _ := measureDirs([]string{d.root}, time.Time{})
 	return max(testDiskSize-d.foreign-size.bytes, 0)
 }
 
@@ -183,6 +187,49 @@ func TestAnotherProgramThatFillsTheDiskStopsNobody(t *testing.T) {
 	for ; d.free() > mebibyte; d.foreign += mebibyte {
 		if !s.append("notes", 4) {
 			t.Fatalf("with %d bytes free: %v", d.free(), s.Eviction())
+		}
+	}
+}
+
+func TestRewritesAreNotBlamedForAnotherProgramsFiles(t *testing.T) {
+	d := newTestDisk(t, 80)
+	s := d.start("ann")
+	for ; d.free() > 6*mebibyte; d.foreign += mebibyte {
+		if !s.run("dd if=/dev/urandom of=database bs=1M count=1 conv=notrunc status=none") {
+			t.Fatalf("with %d bytes free: %v", d.free(), s.Eviction())
+		}
+	}
+}
+
+func TestADaemonBelongsToTheChildThatStartedIt(t *testing.T) {
+	d := newTestDisk(t, 0)
+	for _, sampled := range []bool{true, false} {
+		s := d.start("ann")
+		if err := s.Send(t.Context(), []byte(`(setsid sh -c 'echo $$; exec sleep 600' &) | head -n 1`)); err != nil {
+			t.Fatal(err)
+		}
+		line, _ := s.lines.Next()
+		daemon, err := strconv.Atoi(string(line))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if sampled {
+			d.runner.sample()
+			if !slices.Contains(s.members(), daemon) {
+				t.Errorf("the family %v lacks the daemon %d", s.members(), daemon)
+			}
+		}
+		s.Stop()
+		for began := time.Now(); ; {
+			d.runner.sample()
+			fields := stat(strconv.Itoa(daemon))
+			if fields == nil || string(fields[statState]) == "Z" {
+				break
+			}
+			if time.Since(began) > 10*time.Second {
+				signalGroup(daemon, syscall.SIGKILL)
+				t.Fatal("the daemon has outlived the child")
+			}
 		}
 	}
 }

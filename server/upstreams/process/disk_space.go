@@ -99,8 +99,9 @@ func (a diskSize) atMost(b diskSize) diskSize {
 }
 
 // measureDirs returns the size of everything below dirs. It follows no link, and counts a file with hard links once.
-// The result is too small if complete is false.
-func measureDirs(dirs []string) (size diskSize, complete bool) {
+// modified is the part of the bytes in files that were written after the time since. The results are too small if
+// complete is false.
+func measureDirs(dirs []string, since time.Time) (size diskSize, modified int64, complete bool) {
 	const blockSize = 512
 	deadline := time.Now().Add(walkTimeout)
 	linked := make(map[uint64]bool)
@@ -124,12 +125,15 @@ func measureDirs(dirs []string) (size diskSize, complete bool) {
 		}
 		size.bytes += st.Blocks * blockSize
 		size.files++
+		if !entry.IsDir() && info.ModTime().After(since) {
+			modified += st.Blocks * blockSize
+		}
 		return nil
 	}
 	for _, dir := range dirs {
 		_ = filepath.WalkDir(dir, visit) // visit returns no error
 	}
-	return size, time.Now().Before(deadline)
+	return size, modified, time.Now().Before(deadline)
 }
 
 // DiskIsScarce reports whether the file system of the sandbox directory has reached its warning level.

@@ -16,12 +16,12 @@
 //   - Each child leads a new session and process group. When it exits for any reason, the rest of
 //     its group is killed before its PID can be reused. On Linux, process groups created by its
 //     descendants are killed too, if they were detected. The runner scans for groups with a live
-//     parent every second and before it stops a child.
+//     parent every second and before it stops a child. It recognizes a daemon by a variable.
 //   - If this process dies without cleaning up, the kernel kills the child (Linux). A helper
 //     process, which holds only a pipe to this process, kills the rest of each group, and the
 //     groups of descendants that were detected.
-//   - A child receives only the environment that its Command specifies, never this process's entire
-//     environment.
+//   - A child receives only the environment that its Command specifies, and that variable, never this
+//     process's entire environment.
 //   - A child runs in the sandbox that its Command specifies, or not at all. See package confine.
 //   - On Linux, a child and its descendants are limited to [MaxProcesses] processes and to the
 //     Command's memory limit. They are measured every second and killed if they exceed a limit.

@@ -28,25 +28,24 @@ func (p *Process) followNow() usage {
 func (p *Process) members() []int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.pids
+	return p.usage.pids
 }
 
 // follow records the process groups created by the child's descendants, so that they are killed
-// with the child, and returns the total usage. It misses a group whose parent exits before a scan.
+// with the child, and returns the total usage. See adoptDaemons for a group whose parent has exited.
 func (p *Process) follow(t *processTable) usage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.over {
 		return usage{}
 	}
+	if len(p.descendantGroups) == 0 && p.sampled && t.isUnchanged(p.PID(), len(p.usage.pids)) {
+		return p.usage
+	}
 	known := slices.AppendSeq([]int{p.PID()}, maps.Keys(p.descendantGroups))
 	groups, u := t.family(known)
 	for group := range groups {
-		if _, ok := p.descendantGroups[group]; !ok && group != p.PID() {
-			began := startTime(group)
-			p.descendantGroups[group] = began
-			p.runner.reaper.add(group, began)
-		}
+		p.addGroup(group)
 	}
 	for group := range p.descendantGroups {
 		// The group can be newer than the table.
@@ -55,12 +54,23 @@ func (p *Process) follow(t *processTable) usage {
 			p.runner.reaper.remove(group)
 		}
 	}
-	if u.ran || len(u.pids) != len(p.pids) {
+	if u.ran || len(u.pids) != len(p.usage.pids) {
 		p.activity.Add(1)
 	}
-	p.pids = u.pids
+	p.usage = u
+	p.sampled = !t.partial
 	p.resident.Store(u.resident)
 	return u
+}
+
+// addGroup records a process group of the family. p.mu must be held.
+func (p *Process) addGroup(group int) {
+	if _, known := p.descendantGroups[group]; known || group == p.PID() {
+		return
+	}
+	began := startTime(group)
+	p.descendantGroups[group] = began
+	p.runner.reaper.add(group, began)
 }
 
 // signal sends s to the process group unless the child has exited.
@@ -90,7 +100,7 @@ func (p *Process) last() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.over = true
-	p.pids = nil
+	p.usage = usage{}
 	signalGroup(p.PID(), syscall.SIGKILL)
 	p.runner.reaper.remove(p.PID())
 	for group, began := range p.descendantGroups {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unique"
 
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
@@ -26,9 +27,12 @@ type fileChecks struct {
 	envFiles sharedResults[envFile]
 }
 
+// A checkKey names the files of a check. It is cheap to hash, although the list can be long.
+type checkKey = unique.Handle[string]
+
 type sharedResults[T any] struct {
 	mu      sync.Mutex
-	results map[string]sharedResult[T]
+	results map[checkKey]sharedResult[T]
 }
 
 type sharedResult[T any] struct {
@@ -37,7 +41,7 @@ type sharedResult[T any] struct {
 }
 
 // get returns a recent result of read for key. It never returns a result from before the time since.
-func (s *sharedResults[T]) get(key string, since time.Time, read func() T) T {
+func (s *sharedResults[T]) get(key checkKey, since time.Time, read func() T) T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	result, ok := s.results[key]
@@ -45,7 +49,7 @@ func (s *sharedResults[T]) get(key string, since time.Time, read func() T) T {
 		return result.value
 	}
 	if s.results == nil || len(s.results) >= maxShared {
-		s.results = make(map[string]sharedResult[T])
+		s.results = make(map[checkKey]sharedResult[T])
 	}
 	result.at = time.Now()
 	result.value = read()
@@ -57,7 +61,7 @@ func (s *sharedResults[T]) get(key string, since time.Time, read func() T) T {
 func (s *sharedResults[T]) forgetUnused() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.results, func(_ string, result sharedResult[T]) bool { return time.Since(result.at) > time.Minute })
+	maps.DeleteFunc(s.results, func(_ checkKey, result sharedResult[T]) bool { return time.Since(result.at) > time.Minute })
 }
 
 // SandboxOutdated reports whether an update to a Kubernetes volume has replaced files that the child's
@@ -65,6 +69,7 @@ func (s *sharedResults[T]) forgetUnused() {
 func (p *Process) SandboxOutdated() bool { return p.volumesChanged() }
 
 // CanReadSecret reports whether a protected file was replaced with a file that the child can read.
+// Only one goroutine may call it.
 func (p *Process) CanReadSecret() bool { return p.exposesSecret() }
 
 // watchVolumes returns the function behind SandboxOutdated. Call it before the child starts.
@@ -83,16 +88,24 @@ func (f *fileChecks) watchSecrets(c *Command, sandbox *confine.Sandbox) func() b
 	protected := &c.Sandbox.Protected
 	since := time.Now()
 	key := keyOf(protected.Secret)
-	return func() bool { return sandbox.Exposes(f.secrets.get(key, since, protected.SecretFiles)) }
+	var hidden confine.SecretFiles // the last files that the sandbox was found to hide
+	return func() bool {
+		files := f.secrets.get(key, since, protected.SecretFiles)
+		if !files.Equal(hidden) && sandbox.Exposes(files) {
+			return true
+		}
+		hidden = files
+		return false
+	}
 }
 
-func keyOf(lists ...[]string) string {
+func keyOf(lists ...[]string) checkKey {
 	var key strings.Builder
 	for _, list := range lists {
 		key.WriteString(strings.Join(list, "\x00"))
 		key.WriteString("\x00\x00")
 	}
-	return key.String()
+	return unique.Make(key.String())
 }
 
 // An envFile is the content of a file in Command.EnvFiles.
@@ -127,7 +140,7 @@ func (p *Process) WatchEnvFiles() (changed func() bool) {
 		now := slices.Clone(received)
 		for i, pair := range p.envFiles {
 			key, name, _ := strings.Cut(pair, "=")
-			file := p.runner.checks.envFiles.get(name, since, func() envFile { return readEnvFile(name) })
+			file := p.runner.checks.envFiles.get(unique.Make(name), since, func() envFile { return readEnvFile(name) })
 			if file.err != nil {
 				warn.Do(func() { p.log.Say("mcpraft: changes to env_files wait until the file of " + key + " is readable") })
 				return false

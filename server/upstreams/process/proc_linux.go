@@ -17,6 +17,7 @@ const (
 	statState   = 0
 	statParent  = 1
 	statGroup   = 2
+	statSession = 3
 	statThreads = 17
 	statStarted = 19
 	statPages   = 21
@@ -78,6 +79,7 @@ func readProcess(pid int) *processInfo {
 		pid:      pid,
 		parent:   int(number(fields, statParent)),
 		group:    int(number(fields, statGroup)),
+		session:  int(number(fields, statSession)),
 		started:  uint64(number(fields, statStarted)),
 		threads:  number(fields, statThreads),
 		resident: number(fields, statPages) * int64(os.Getpagesize()),
@@ -85,6 +87,17 @@ func readProcess(pid int) *processInfo {
 		ownUser:  err == nil && int(dir.Uid) == os.Geteuid(),
 		ran:      true,
 	}
+}
+
+// variableOf returns the value of a variable with which a process was started, or "".
+func variableOf(pid int, name string) string {
+	env, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
+	for variable := range bytes.SplitSeq(env, []byte{0}) {
+		if value, ok := bytes.CutPrefix(variable, []byte(name+"=")); ok {
+			return string(value)
+		}
+	}
+	return ""
 }
 
 // listProcesses returns the PIDs of all processes on this machine.

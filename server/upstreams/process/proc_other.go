@@ -7,6 +7,7 @@ const canMeasure = false
 
 func startTime(int) uint64            { return 0 }
 func readProcess(int) *processInfo    { return nil }
+func variableOf(int, string) string   { return "" }
 func listProcesses() []int            { return nil }
 func listChildren(*processInfo) []int { return nil }
 func cpuTime(int) int64               { return 0 }

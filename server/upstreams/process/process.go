@@ -60,6 +60,7 @@ type Process struct {
 	limit  int64    // resident memory limit in bytes; 0 means no limit
 	charge charge   // guarded by runner.mu
 	dirs   []string // its private directories
+	mark   string   // see familyVariable; "" if daemons can outlive the child
 
 	env      []string // before the sandbox changes it; ends with the variables from envFiles
 	envFiles []string
@@ -84,10 +85,11 @@ type Process struct {
 
 	onTrouble func(Trouble)
 
-	mu               sync.Mutex     // guards over, descendantGroups and pids
+	mu               sync.Mutex     // guards the next four fields
 	over             bool           // the child has exited and its PID may be reused
 	descendantGroups map[int]uint64 // groups created by descendants, with their leaders' start times
-	pids             []int          // of the family at the last measurement
+	usage            usage          // of the family at the last measurement
+	sampled          bool           // usage comes from a table of the whole machine
 
 	begun chan error    // result of starting the child
 	done  chan struct{} // closed after the child and its group have exited
@@ -246,6 +248,7 @@ func (p *Process) live(c *Command, theirs []*os.File) {
 	}
 	if err != nil {
 		p.closePipes()
+		p.runner.ended(p)
 		p.begun <- err
 		return
 	}

@@ -1,21 +1,26 @@
 package process
 
+import "slices"
+
 // A processTable describes the processes on this machine, or those of one family.
 type processTable struct {
 	processes map[int]*processInfo   // by PID
 	members   map[int][]*processInfo // by process group
 	children  map[int][]*processInfo // by the parent's PID
+	changed   []*processInfo         // that have run since the previous table
+	partial   bool                   // it has only one family
 }
 
 // A processInfo describes one process. Shared pages are counted once per process.
 type processInfo struct {
-	pid, parent, group int
+	pid, parent, group, session int
 
 	started  uint64 // see startTime
 	threads  int64
 	resident int64 // memory, in bytes
 	private  int64 // the anonymous part of resident; negative until it has been read
 	ownUser  bool  // the process has this process's user ID
+	markRead bool  // see adoptDaemons
 
 	cpuTime int64 // in nanoseconds; 0 if unknown
 	ran     bool  // the process has run since the previous table
@@ -51,6 +56,7 @@ func (t *processTable) refresh() {
 	t.processes = make(map[int]*processInfo, len(before))
 	clear(t.members)
 	clear(t.children)
+	t.changed = t.changed[:0]
 	for _, pid := range listProcesses() {
 		used := cpuTime(pid)
 		if p := before[pid]; p != nil && used != 0 && used == p.cpuTime {
@@ -58,16 +64,23 @@ func (t *processTable) refresh() {
 			t.add(p)
 			continue
 		}
-		if p := readProcess(pid); p != nil {
-			p.cpuTime = used
-			t.add(p)
+		p := readProcess(pid)
+		if p == nil {
+			continue
 		}
+		p.cpuTime = used
+		if old := before[pid]; old != nil && old.started == p.started {
+			p.markRead = old.markRead
+		}
+		t.add(p)
+		t.changed = append(t.changed, p)
 	}
 }
 
 // readFamily returns a table of the given processes and their descendants. It reads no other process.
 func readFamily(pids []int) *processTable {
 	t := newProcessTable()
+	t.partial = true
 	for i := 0; i < len(pids) && len(t.processes) <= MaxProcesses; i++ {
 		if t.processes[pids[i]] != nil {
 			continue
@@ -103,6 +116,12 @@ func (t *processTable) family(groups []int) (all map[int]bool, u usage) {
 		}
 	}
 	return all, u
+}
+
+// isUnchanged reports whether a process group still has count members, none of which has run.
+func (t *processTable) isUnchanged(group, count int) bool {
+	members := t.members[group]
+	return len(members) == count && !slices.ContainsFunc(members, func(p *processInfo) bool { return p.ran })
 }
 
 func (u *usage) add(p *processInfo) {

@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,11 +12,19 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/net/outbound"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+)
+
+// Limits on the retries of a start that has found no free task.
+const (
+	maxStartAttempts = 5
+	startRetryPause  = 100 * time.Millisecond
 )
 
 // Config configures a Runner.
@@ -47,22 +56,24 @@ type Config struct {
 type Runner struct {
 	c Config
 
-	launcher  *confine.Launcher
-	reaper    reaper
-	checks    fileChecks
-	disk      *diskGuard
-	evictions evictionLog
+	launcher   *confine.Launcher
+	reaper     reaper
+	checks     fileChecks
+	disk       *diskGuard
+	evictions  evictionLog
+	markPrefix string // see newMark
 
 	firstUse   sync.Once
 	hasStarted atomic.Bool // a child
 
-	sampling        sync.Mutex // held during a sample; guards the next three fields
+	sampling        sync.Mutex // held during a sample; guards the next two fields
 	table           *processTable
-	sampledEmpty    bool      // the last sample had no children
 	tasksShortSince time.Time // see protectTasks
 
 	mu        sync.Mutex
 	live      map[*Process]struct{}
+	marked    map[string]*Process // by mark; nil while the child is being started
+	sampleDue bool                // a child has exited since the last sample, or there has been no sample
 	budget    budget
 	taskLimit taskLimit
 	estimates map[string]amount // size of the last child, by upstream
@@ -77,13 +88,16 @@ func NewRunner(c Config) *Runner {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	r := &Runner{
-		c:         c,
-		launcher:  confine.NewLauncher(c.SandboxDir),
-		reaper:    reaper{argv: c.Reaper, log: c.Logger, groups: make(map[int]uint64)},
-		table:     newProcessTable(),
-		live:      make(map[*Process]struct{}),
-		budget:    budget{byUser: make(map[record.Principal]amount)},
-		estimates: make(map[string]amount),
+		c:          c,
+		launcher:   confine.NewLauncher(c.SandboxDir),
+		reaper:     reaper{argv: c.Reaper, log: c.Logger, groups: make(map[int]uint64)},
+		table:      newProcessTable(),
+		live:       make(map[*Process]struct{}),
+		budget:     budget{byUser: make(map[record.Principal]amount)},
+		estimates:  make(map[string]amount),
+		marked:     make(map[string]*Process),
+		markPrefix: rand.Text()[:8] + "-",
+		sampleDue:  true,
 	}
 	r.disk = newDiskGuard(c.Disk, c.SandboxDir, func() { r.sample() })
 	return r
@@ -111,6 +125,7 @@ func (r *Runner) close() {
 		p.Kill("the node is stopping")
 	}
 	r.running.Wait()
+	r.sample() // kills the daemons that no sample has seen
 	r.reaper.close()
 }
 
@@ -126,6 +141,22 @@ func (r *Runner) Start(c Command, log *Log, onTrouble func(Trouble)) (*Process, 
 	if r.c.Env != nil {
 		c.Env = append(r.c.Env(), c.Env...)
 	}
+	r.firstUse.Do(func() {
+		createSpareThreads(r.readTaskLimitNow())
+		r.hasStarted.Store(true)
+	})
+	for attempt := 1; ; attempt++ {
+		p, err := r.startOnce(c, log, onTrouble)
+		if !errors.Is(err, syscall.EAGAIN) || attempt == maxStartAttempts {
+			return p, err
+		}
+		// A leak has outrun the samples. The next sample stops it.
+		r.sample()
+		_ = wait.Sleep(context.Background(), startRetryPause)
+	}
+}
+
+func (r *Runner) startOnce(c Command, log *Log, onTrouble func(Trouble)) (*Process, error) {
 	p, theirs, err := r.prepare(c, log)
 	if err != nil {
 		return nil, err
@@ -134,10 +165,6 @@ func (r *Runner) Start(c Command, log *Log, onTrouble func(Trouble)) (*Process, 
 	if onTrouble == nil {
 		p.onTrouble = func(Trouble) {}
 	}
-	r.firstUse.Do(func() {
-		createSpareThreads(r.readTaskLimitNow())
-		r.hasStarted.Store(true)
-	})
 	r.mu.Lock()
 	if r.closed {
 		r.mu.Unlock()
@@ -146,6 +173,11 @@ func (r *Runner) Start(c Command, log *Log, onTrouble func(Trouble)) (*Process, 
 		}
 		p.closePipes()
 		return nil, errClosed
+	}
+	if !c.SharedDisk { // on a laptop, a server can open the user's applications
+		p.mark = r.newMark()
+		p.cmd.Env = append(p.cmd.Env, familyVariable+"="+p.mark)
+		r.marked[p.mark] = nil
 	}
 	r.running.Go(func() { p.live(&c, theirs) })
 	r.mu.Unlock()
@@ -206,6 +238,9 @@ func (r *Runner) started(p *Process) {
 	r.reaper.add(p.PID(), startTime(p.PID()))
 	r.mu.Lock()
 	r.live[p] = struct{}{}
+	if p.mark != "" {
+		r.marked[p.mark] = p
+	}
 	r.budget.replace(&p.charge, charge{least: leastOfChild()})
 	closed := r.closed
 	r.mu.Unlock()
@@ -218,6 +253,8 @@ func (r *Runner) ended(p *Process) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.live, p)
+	delete(r.marked, p.mark)
+	r.sampleDue = true
 	r.disk.remove(p.charge.tenant, p)
 	r.budget.replace(&p.charge, charge{tenant: p.charge.tenant})
 }

@@ -32,12 +32,11 @@ func (r *Runner) sample() (tight bool) {
 	r.sampling.Lock()
 	defer r.sampling.Unlock()
 	children := r.consumers()
-	// Without children, the table is needed only for the first limit on tasks, and after the last child has exited.
-	if len(children) == 0 && r.sampledEmpty {
+	if !r.takeSampleDue() && len(children) == 0 {
 		return false
 	}
-	r.sampledEmpty = len(children) == 0
 	r.table.refresh()
+	r.adoptDaemons()
 	var tasks int64
 	for i, c := range children {
 		u := c.follow(r.table)
@@ -49,6 +48,14 @@ func (r *Runner) sample() (tight bool) {
 	r.recordSample(children, limit)
 	r.protectTasks(children, limit)
 	return r.protectMemory(children)
+}
+
+func (r *Runner) takeSampleDue() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	due := r.sampleDue
+	r.sampleDue = false
+	return due
 }
 
 func (r *Runner) recordSample(children []consumer, limit taskLimit) {

@@ -33,6 +33,9 @@ type Eviction struct {
 	Reason  string // a clause that follows "because"; safe to show to the user
 	At      time.Time
 
+	// OutsideHome is set if a discard of the home would not return the disk space.
+	OutsideHome bool
+
 	// Held is set while the tenant's files prevent another start.
 	Held bool
 }
@@ -45,12 +48,15 @@ func (p *Process) Eviction() *Eviction { return p.eviction.Load() }
 
 // evict kills the child for its use of a resource, and reports that once. A measurement must just have found its family.
 func (p *Process) evict(trouble Trouble, reason string) {
-	e := &Eviction{Tenant: p.runner.tenantOf(p), Trouble: trouble, Reason: reason, At: time.Now()}
-	if p.eviction.CompareAndSwap(nil, e) {
-		p.runner.evictions.add(*e)
-		p.onTrouble(trouble)
+	p.evictAs(Eviction{Tenant: p.runner.tenantOf(p), Trouble: trouble, Reason: reason, At: time.Now()})
+}
+
+func (p *Process) evictAs(e Eviction) {
+	if p.eviction.CompareAndSwap(nil, &e) {
+		p.runner.evictions.add(e)
+		p.onTrouble(e.Trouble)
 	}
-	p.because(reason)
+	p.because(e.Reason)
 	p.killFamily()
 }
 

@@ -79,7 +79,7 @@ func (up *upstream) shortageError(err error) *fault.Error {
 // heldError returns the error for a process whose files prevent its start. Another node would not have those files.
 func (up *upstream) heldError(k sessionKey, cause *process.Eviction) error {
 	f := fault.New(fault.Quota, "cannot start a process of upstream %q: node %s stopped it, because %s", up.rec.Alias, up.ups.hosting.self, cause.Reason).
-		WithHint("the request did not run; %s", up.diskAdvice()).
+		WithHint("the request did not run; %s", up.diskAdvice(cause)).
 		WithDetail("upstream", up.rec.Alias)
 	if k.mode == modeShared { // its supervisor must back off
 		up.ups.children.table.Slot(up.claimName(k)).RecordFailure("it stays stopped, because " + cause.Reason)
@@ -87,7 +87,10 @@ func (up *upstream) heldError(k sessionKey, cause *process.Eviction) error {
 	return f
 }
 
-func (up *upstream) diskAdvice() string {
+func (up *upstream) diskAdvice(e *process.Eviction) string {
+	if e.OutsideHome {
+		return "an administrator can enlarge the disk, or delete those files"
+	}
 	return "an administrator can enlarge the disk, or list the files and --discard them with: mcpraft upstreams files " + up.rec.Alias
 }
 
@@ -95,7 +98,7 @@ func (up *upstream) diskAdvice() string {
 func (up *upstream) evictedError(e *process.Eviction) error {
 	advice := "to see its output, run: mcpraft upstreams logs " + up.rec.Alias
 	if e.Trouble == process.OverDisk {
-		advice = up.diskAdvice()
+		advice = up.diskAdvice(e)
 	}
 	return fault.New(fault.OutcomeUnknown, "the process of upstream %q ended before it responded: the node stopped it, because %s", up.rec.Alias, e.Reason).
 		WithDetail(callcause.Detail, callcause.ProcessExited).

@@ -147,6 +147,9 @@ func (up *upstream) startTimeoutError(ctx context.Context, claim record.Claim) e
 // under which a server can fail here although it works in a client.
 func (up *upstream) startAdvice(k sessionKey, proc *process.Process) (advice string) {
 	const single = "; if the server allows only one instance, set "
+	if proc.Eviction() != nil { // the reason is known
+		return ""
+	}
 	switch {
 	case up.ups.config.trial:
 	case k.mode != modeShared && k.principal != record.Catalog:

@@ -1,5 +1,7 @@
 package confine
 
+import "slices"
+
 // An inode identifies a file. Landlock rules apply to inodes, so a rule for a hard link or a bind
 // mount would also cover the original.
 type inode struct {
@@ -9,6 +11,9 @@ type inode struct {
 
 // SecretFiles identifies the files to which the secret paths lead at one time, and the directories above them.
 type SecretFiles struct{ inodes []inode }
+
+// Equal reports whether f and other are the same files.
+func (f SecretFiles) Equal(other SecretFiles) bool { return slices.Equal(f.inodes, other.inodes) }
 
 // Exposes reports whether the program can read one of files. Rules apply to inodes, so a rename or a changed
 // link can cause that. Only a new process loses the access.
