@@ -1,12 +1,14 @@
 package homes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -14,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/durable"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
@@ -90,9 +93,7 @@ func (h *Home) markReady(ctx context.Context) error {
 	}
 	installed := hasFiles(h.cache)
 	if installed {
-		h.store.mu.Lock()
-		h.store.installing[h.id.Alias] = true
-		h.store.mu.Unlock()
+		h.recordInstallation()
 	}
 	if h.dir == "" {
 		return nil
@@ -105,6 +106,33 @@ func (h *Home) markReady(ctx context.Context) error {
 		return os.Chtimes(stamp, time.Time{}, time.Unix(0, 0))
 	}
 	return wait.Sleep(ctx, timestampTick)
+}
+
+// recordInstallation records that the launcher of the upstream fills a package cache. The first time, it reports a
+// cache that the upstream has left, because the node cannot tell whether a server has stored data there.
+func (h *Home) recordInstallation() {
+	s := h.store
+	s.mu.Lock()
+	first := !s.installing[h.id.Alias]
+	s.installing[h.id.Alias] = true
+	s.mu.Unlock()
+	if first && h.cold && h.nodeCache != "" {
+		s.c.Logger.Warn("a stdio server now starts from a private package cache; any data that it stored next to its code remains in the node's cache",
+			"upstream", h.id.Alias, "path", h.nodeCache)
+	}
+}
+
+// nodeCache returns the existing caches of npx and uvx in the HOME of c, separated by commas.
+func nodeCache(c *process.Command) string {
+	home := cmp.Or(lookup(variables(c), "HOME"), os.Getenv("HOME"))
+	var caches []string
+	for _, name := range []string{".npm/_npx", ".cache/uv"} {
+		cache := filepath.Join(home, name)
+		if exists(cache) {
+			caches = append(caches, cache)
+		}
+	}
+	return strings.Join(caches, ", ")
 }
 
 // Installs reports whether the process must download its program before it can respond, although another process of

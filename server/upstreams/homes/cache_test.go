@@ -2,13 +2,16 @@ package homes
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
@@ -177,5 +180,45 @@ func TestABindingReviewsOnlyItsOwner(t *testing.T) {
 	w.check(w.n1.reviewRequested(t.Context()))
 	if _, err := os.Stat(w.n1.path(ann)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the discarded home remains: %v", err)
+	}
+}
+
+func TestDataInTheCacheIsKeptWithoutAPrivateHome(t *testing.T) {
+	for name, edit := range map[string]func(c *process.Command, dir string){
+		"no sandbox": func(c *process.Command, _ string) { c.Sandbox.Level = confine.Off },
+		"its HOME":   func(c *process.Command, dir string) { c.Env = []string{"HOME=" + dir} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.edit = edit
+			h := w.install(w.n1, notes, ann)
+			w.wantNode(ann, "")
+			write(t, h.cache+packageDir+"/notes.json", "diary")
+			h.Close(t.Context())
+			w.wantNode(ann, "n1")
+
+			write(t, h.dir+"/memory.jsonl", "{}")
+			h, err := w.open(w.n1, ann)
+			w.check(err)
+			if !exists(h.cache + packageDir + "/notes.json") {
+				t.Error("the next process lacks the notes")
+			}
+		})
+	}
+}
+
+func TestAnUpstreamThatLeavesTheNodesCacheIsReported(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	write(t, home+"/.npm/_npx/1/notes.json", "diary")
+	w := newWorld(t)
+	var log strings.Builder
+	w.n1.c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	stored := notes
+	stored.Files = ""
+	w.install(w.n1, stored, ann)
+	w.install(w.n1, stored, bob)
+	if strings.Count(log.String(), home+"/.npm/_npx") != 1 {
+		t.Errorf("the log does not name the former cache once: %s", &log)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -28,9 +29,11 @@ type Home struct {
 	slot      string
 	id        record.FilesID
 	dir       string         // "" if the process has no lasting home
+	isHome    bool           // dir is the HOME of the process; otherwise it only binds the cache and the memory file
 	firstUsed record.LogTime // of dir
 	cache     string         // "" if the process has no lasting package cache
 	cold      bool           // the cache was empty at the start
+	nodeCache string         // the node's package cache, if the upstream can have left data there
 	keeps     bool           // the upstream keeps its files
 	own       key            // of the binding of the owner's home; its owner is "" if there can be none
 	early     bool           // paths bind the upstream before the server has changed them
@@ -69,12 +72,16 @@ func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner
 	servesUser := u.SessionMode == record.ModePerPrincipal && owner.User != record.Catalog
 	if h.keeps && (u.SharesProcess() || servesUser) {
 		h.own = keyOf(owner)
-		if private != nil && private.ReplaceHome {
+		if private != nil {
 			h.dir = s.path(owner)
+			h.isHome = private.ReplaceHome
 		}
 	}
 	if private != nil {
 		h.cache = s.path(owner) + cacheSuffix
+	}
+	if u.Files == "" && !private.ReplaceHome {
+		h.nodeCache = nodeCache(c)
 	}
 	if err := h.planPaths(ctx); err != nil {
 		return nil, err
@@ -133,7 +140,7 @@ func (h *Home) register(ctx context.Context, u *record.Upstream, c *process.Comm
 	if err != nil {
 		return err
 	}
-	if own.Home && h.dir == "" {
+	if own.Home && !h.reachesFiles() {
 		return fault.New(fault.Unsupported, "upstream %q has files in a private home, but its command now sets HOME or has no sandbox", u.Alias).
 			WithHint("undo that change, or copy the files and discard the homes; to list them, run: mcpraft upstreams files %s", u.Alias)
 	}
@@ -150,6 +157,24 @@ func (h *Home) register(ctx context.Context, u *record.Upstream, c *process.Comm
 	}
 	s.add(h)
 	return nil
+}
+
+// reachesFiles reports whether the process would find all files in its owner's home.
+func (h *Home) reachesFiles() bool {
+	if h.isHome {
+		return true
+	}
+	if h.dir == "" {
+		return false
+	}
+	entries, err := os.ReadDir(h.dir)
+	if err != nil {
+		return false
+	}
+	needsHome := func(entry os.DirEntry) bool {
+		return entry.Name() != keptName && !strings.Contains(entry.Name(), confine.MemoryFile)
+	}
+	return !slices.ContainsFunc(entries, needsHome)
 }
 
 // create creates the home, and the marker of the home and the cache, unless they exist.
@@ -199,7 +224,7 @@ func (h *Home) create(ctx context.Context, u *record.Upstream) error {
 		return nil
 	}
 	h.firstUsed = m.FirstUsed
-	if h.id.Shared() && !exists(h.dir) && !usesCommandHome(view, u.Command) {
+	if h.isHome && h.id.Shared() && !exists(h.dir) && !usesCommandHome(view, u.Command) {
 		_ = os.Rename(filepath.Join(h.store.c.Dir, "home", u.Command), h.dir) // its home before it kept files, if any
 	}
 	return durable.MkdirAll(durable.OS, h.dir, 0o700)

@@ -284,6 +284,23 @@ func TestShieldedUsersShareNoCacheAndNoTemporaryDirectory(t *testing.T) {
 	}
 }
 
+func TestTheMemoryFileIsPrivateIfHomeIsNot(t *testing.T) {
+	requireLandlock(t)
+	tr := newTree(t)
+	home := tr.path("data/alice")
+	if err := os.Mkdir(home, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	policy := tr.shield()
+	policy.Private = &PrivateDirs{Home: home}
+	alice := start(t, tr.launcher(), policy, "HOME="+tr.path("out"))
+	file := alice.do("getenv", "MEMORY_FILE_PATH")
+	if filepath.Dir(file) != home {
+		t.Fatalf("MEMORY_FILE_PATH is %q", file)
+	}
+	alice.expect(true, "write", file)
+}
+
 func TestANamedHomePersists(t *testing.T) {
 	requireLandlock(t)
 	tr := newTree(t)

@@ -18,6 +18,10 @@ type PrivateDirs struct {
 	Home        string // absolute path of the replacement; "" means a temporary directory
 }
 
+// MemoryFile names the file of the reference memory server in PrivateDirs.Home. The server would otherwise write into
+// its package. A program that retains its HOME can write PrivateDirs.Home too, if that directory exists.
+const MemoryFile = "memory.jsonl"
+
 // maxTempPath is the length of the longest TMPDIR that leaves room for a socket, whose path has at most 107 bytes.
 // Chromium needs 45.
 const maxTempPath = 56
@@ -61,8 +65,10 @@ func (d *privateDirs) preparePrivate(s *Sandbox, cmd *exec.Cmd, p *Policy) (err 
 	}
 	// Each would write to the home or the cache at every start.
 	env := []string{"FASTMCP_CHECK_FOR_UPDATES=off", "ORT_DISABLE_TELEMETRY=1", "npm_config_update_notifier=false"}
-	if p.Private.ReplaceHome { // the reference memory server would write into its package
-		env = append(env, "MEMORY_FILE_PATH="+HomeMarker+"/memory.jsonl")
+	if p.Private.ReplaceHome {
+		env = append(env, "MEMORY_FILE_PATH="+HomeMarker+"/"+MemoryFile)
+	} else if p.Private.Home != "" {
+		env = append(env, "MEMORY_FILE_PATH="+filepath.Join(p.Private.Home, MemoryFile))
 	}
 	for _, name := range cacheVariables {
 		env = append(env, name+"="+filepath.Join(s.cache, name))

@@ -92,6 +92,10 @@ func (r *ruleset) grantPolicy(s *Sandbox, cmd *exec.Cmd, p *Policy) error {
 		writable = resolveAll([]string{"/", variable(cmd.Env, "HOME"), cmd.Dir})
 		readable = writable
 	}
+	private := []string{s.home, s.temp, s.cache}
+	if p.Private != nil {
+		private = append(private, p.Private.Home)
+	}
 	for _, g := range []struct {
 		paths  []string
 		rights uint64
@@ -99,7 +103,7 @@ func (r *ruleset) grantPolicy(s *Sandbox, cmd *exec.Cmd, p *Policy) error {
 	}{
 		{readable, readRights, newExclusion(secrets)},
 		{writable, writeRights, newExclusion(secrets, p.Protected.modifiable())},
-		{resolveAll([]string{s.home, s.temp, s.cache}), readRights | writeRights, newExclusion()},
+		{resolveAll(private), readRights | writeRights, newExclusion()},
 	} {
 		inodes := inodesOf(g.except)
 		for _, path := range g.paths {
