@@ -44,11 +44,8 @@ func Prepare(c *process.Command, u *record.Upstream) Places {
 		policy.Private = &confine.PrivateDirs{ReplaceHome: !ownHome}
 	}
 
-	if policy.Private != nil {
-		policy.Private.TempParent = lookup(c.Env, "TMPDIR")
-		if isolated {
-			dropSharedCaches(c)
-		}
+	if policy.Private != nil && isolated {
+		dropSharedCaches(c)
 	}
 	var places Places
 	if u.Files == record.FilesKeep {

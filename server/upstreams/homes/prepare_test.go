@@ -101,3 +101,12 @@ func TestAPrivateCacheReplacesOnlyAWritableOne(t *testing.T) {
 		t.Errorf("the process has the variables %q, and can write %q", c.Env, c.Sandbox.Write)
 	}
 }
+
+func TestTheCommandsTMPDIRHoldsNoPrivateDirectory(t *testing.T) {
+	c := process.Command{Env: []string{"TMPDIR=" + t.TempDir()}, Sandbox: confine.Policy{Level: confine.Shield}}
+	Prepare(&c, &notes)
+	want := confine.PrivateDirs{ReplaceHome: true}
+	if *c.Sandbox.Private != want {
+		t.Errorf("the private directories are %+v", c.Sandbox.Private)
+	}
+}

@@ -44,7 +44,7 @@ func (d *privateDirs) prepare(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) 
 	}
 	temp := s.temp
 	if err == nil && p.Private != nil && temp == "" {
-		temp, err = d.privateTemp(s, cmd.Env, p)
+		temp, err = d.privateTemp(s, cmd.Env)
 		redirectJava = true
 	}
 	if temp != "" {

@@ -13,7 +13,6 @@ import (
 // PrivateDirs describes directories that a program gets at every level, even if the machine enforces none.
 type PrivateDirs struct {
 	Cache       string // absolute path for the caches of package managers; "" means a temporary directory
-	TempParent  string // if absolute, it holds the temporary directory, except under Strict
 	ReplaceHome bool   // otherwise the program retains its HOME
 	Home        string // absolute path of the replacement; "" means a temporary directory
 }
@@ -91,15 +90,8 @@ func (d *privateDirs) preparePrivate(s *Sandbox, cmd *exec.Cmd, p *Policy) (err 
 }
 
 // privateTemp creates the temporary directory of a program with p.Private outside Strict, and returns its TMPDIR.
-func (d *privateDirs) privateTemp(s *Sandbox, env []string, p *Policy) (string, error) {
-	if parent := p.Private.TempParent; filepath.IsAbs(parent) {
-		dir, err := os.MkdirTemp(parent, "")
-		if err == nil {
-			s.temp = dir
-			s.remove = append(s.remove, dir)
-			return dir, nil
-		}
-	}
+// The directory is never in the TMPDIR of env, which other programs can read.
+func (d *privateDirs) privateTemp(s *Sandbox, env []string) (string, error) {
 	dir, err := d.temporary(s)
 	if err != nil {
 		return "", err
