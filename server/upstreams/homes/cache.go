@@ -29,6 +29,10 @@ const (
 	// cacheLifetime is how long a user's cache outlasts its last process, unless it is kept or the disk is scarce.
 	cacheLifetime = 7 * 24 * time.Hour
 
+	// scarceLifetime replaces cacheLifetime while the disk is scarce. A cache in daily use stays, because the disk may
+	// have no room for another download.
+	scarceLifetime = 24 * time.Hour
+
 	// timestampTick is the longest time for which Linux gives changes the same timestamp.
 	timestampTick = 10 * time.Millisecond
 
@@ -213,10 +217,13 @@ func (s *Store) expireCache(view *fsm.View, id record.FilesID) error {
 		return err
 	}
 	home := s.path(id)
+	cache := home + cacheSuffix
+	if exists(home + readySuffix) { // the cache was in use until the node stopped
+		_ = os.Chtimes(cache, time.Time{}, time.Now()) // on error, the cache expires earlier
+	}
 	if err := os.RemoveAll(home + readySuffix); err != nil {
 		return err
 	}
-	cache := home + cacheSuffix
 	info, err := os.Stat(cache)
 	if errors.Is(err, fs.ErrNotExist) || keepsCache(home) {
 		return nil
@@ -231,7 +238,11 @@ func (s *Store) expireCache(view *fsm.View, id record.FilesID) error {
 	}
 	// Without a lasting home, nothing records whether the cache has data.
 	holdsNoData := exists(home) || u.Files == record.FilesDiscard || u.SessionMode == record.ModePerSession
-	unwanted := time.Since(info.ModTime()) > cacheLifetime || s.diskIsScarce()
+	lifetime := cacheLifetime
+	if s.diskIsScarce() {
+		lifetime = scarceLifetime
+	}
+	unwanted := time.Since(info.ModTime()) > lifetime
 	expired := holdsNoData && !id.Shared() && unwanted
 	if removed {
 		s.mu.Lock()

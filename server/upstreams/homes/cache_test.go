@@ -120,7 +120,10 @@ func TestACacheGoesAway(t *testing.T) {
 		"disuse": func(w *world, h *Home) {
 			w.check(os.Chtimes(h.cache, time.Time{}, time.Now().Add(-cacheLifetime-time.Hour)))
 		},
-		"scarcity": func(w *world, _ *Home) { w.n1.c.DiskIsScarce = func() bool { return true } },
+		"scarcity": func(w *world, h *Home) {
+			w.n1.c.DiskIsScarce = func() bool { return true }
+			w.check(os.Chtimes(h.cache, time.Time{}, time.Now().Add(-25*time.Hour)))
+		},
 		"discard": func(w *world, _ *Home) {
 			w.save(w.n2, ann)
 			w.commit(&fsm.MoveFiles{ID: ann, From: "n2", Others: []string{"n1"}})
@@ -220,5 +223,22 @@ func TestAnUpstreamThatLeavesTheNodesCacheIsReported(t *testing.T) {
 	w.install(w.n1, stored, bob)
 	if strings.Count(log.String(), home+"/.npm/_npx") != 1 {
 		t.Errorf("the log does not name the former cache once: %s", &log)
+	}
+}
+
+func TestARecentCacheOutlastsARestartOnAScarceDisk(t *testing.T) {
+	before := newWorld(t)
+	stopped := before.install(before.n1, notes, ann)
+	stopped.Close(t.Context())
+	killed := before.install(before.n1, notes, bob)
+	before.check(os.Chtimes(killed.cache, time.Time{}, time.Now().Add(-2*cacheLifetime)))
+
+	w := newWorld(t, before.n1.c.Dir, before.n2.c.Dir)
+	w.n1.c.DiskIsScarce = func() bool { return true }
+	w.check(w.n1.scan(t.Context()))
+	for _, h := range []*Home{stopped, killed} {
+		if !hasFiles(h.cache) {
+			t.Errorf("%s must download the server again", h.id.User.Subject)
+		}
 	}
 }
