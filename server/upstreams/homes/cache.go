@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/durable"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
@@ -53,7 +54,7 @@ func keepsCache(home string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// openCache prepares the cache for a start. s.disk must be held.
+// openCache prepares the cache for a start, after examineCache. s.disk must be held.
 func (h *Home) openCache(u *record.Upstream) error {
 	s := h.store
 	home := s.path(h.id)
@@ -62,9 +63,6 @@ func (h *Home) openCache(u *record.Upstream) error {
 	}
 	s.claimFormerCache(u, h.cache)
 	h.cold = !hasFiles(h.cache)
-	if err := s.examineCache(h.id); err != nil {
-		return err
-	}
 	if len(s.open[keyOf(h.id)]) > 0 {
 		return nil
 	}
@@ -150,10 +148,13 @@ func (h *Home) Installs() bool {
 	return h.store.installing[h.id.Alias]
 }
 
-// examineCache keeps the cache of id if a server has written it since its handshake. s.disk must be held.
+// examineCache keeps the cache of id if a server has written it since its handshake. The owner must be locked. s.disk
+// must not be held, because a cache has thousands of files.
 func (s *Store) examineCache(id record.FilesID) error {
-	isStarting := func(h *Home) bool { return !h.ready.Load() }
-	if slices.ContainsFunc(s.open[keyOf(id)], isStarting) { // its launcher may be installing
+	s.disk.acquire()
+	starting := slices.ContainsFunc(s.open[keyOf(id)], func(h *Home) bool { return !h.ready.Load() })
+	s.disk.release()
+	if starting { // its launcher may be installing
 		return nil
 	}
 	home := s.path(id)
@@ -164,7 +165,12 @@ func (s *Store) examineCache(id record.FilesID) error {
 	if err != nil {
 		return err
 	}
-	if !exists(home) || keepsCache(home) || !changedAfter(home+cacheSuffix, stamp.ModTime()) {
+	if !exists(home) || keepsCache(home) || !s.changedAfter(home+cacheSuffix, stamp.ModTime()) {
+		return nil
+	}
+	s.disk.acquire()
+	defer s.disk.release()
+	if !exists(home) { // it was moved or discarded meanwhile
 		return nil
 	}
 	// The server can have put a link in the home, which O_EXCL does not follow.
@@ -195,27 +201,36 @@ func changedAfter(cache string, t time.Time) (changed bool) {
 	return changed
 }
 
-// releaseCache examines the cache after the process has ended. s.disk must be held.
+// releaseCache examines the cache after the process has ended.
 func (h *Home) releaseCache() error {
 	s := h.store
+	unlock := s.lockOwner(h.id)
+	defer unlock()
 	_ = os.Chtimes(h.cache, time.Time{}, time.Now()) // on error, the cache expires earlier
 	if err := s.examineCache(h.id); err != nil {
 		return err
 	}
+	s.disk.acquire()
+	defer s.disk.release()
 	if len(s.open[keyOf(h.id)]) > 1 {
 		return nil
 	}
 	return os.RemoveAll(s.path(h.id) + readySuffix)
 }
 
-// expireCache renames the cache of id for deletion, if no process needs it and it has no data. s.disk must be held.
-func (s *Store) expireCache(view *fsm.View, id record.FilesID) error {
-	if len(s.open[keyOf(id)]) > 0 {
-		return nil
-	}
+// expireCache moves the cache of id to the trash, if it has no data and has expired. The owner must be locked, and
+// must have no process.
+func (s *Store) expireCache(ctx context.Context, id record.FilesID) error {
 	if err := s.examineCache(id); err != nil { // its process can have ended with the node
 		return err
 	}
+	s.disk.acquire()
+	defer s.disk.release()
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
 	home := s.path(id)
 	cache := home + cacheSuffix
 	if exists(home + readySuffix) { // the cache was in use until the node stopped
@@ -252,11 +267,7 @@ func (s *Store) expireCache(view *fsm.View, id record.FilesID) error {
 	if !removed && !expired && hasFiles(cache) {
 		return nil
 	}
-	// Deleting thousands of files would hold s.disk, and so delay the start of every process.
-	if err := confine.RemoveAll(home + expiredSuffix); err != nil {
-		return err
-	}
-	return os.Rename(cache, home+expiredSuffix)
+	return s.moveToTrash(cache)
 }
 
 func (s *Store) diskIsScarce() bool { return s.c.DiskIsScarce != nil && s.c.DiskIsScarce() }

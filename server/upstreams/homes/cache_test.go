@@ -242,3 +242,42 @@ func TestARecentCacheOutlastsARestartOnAScarceDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestNoStartWaitsForTheWalkOfAnotherCache(t *testing.T) {
+	w := newWorld(t)
+	walks := 0
+	w.n1.changedAfter = func(string, time.Time) bool {
+		walks++
+		if len(w.n1.disk) > 0 {
+			t.Error("a cache is walked under the node's lock")
+		}
+		return false
+	}
+	first := w.install(w.n1, notes, ann)
+	second := w.install(w.n1, notes, ann)
+	first.Close(t.Context())
+	second.Close(t.Context())
+	write(t, first.dir+readySuffix, "") // as after a crash
+	w.check(w.n1.scan(t.Context()))
+	if walks != 4 {
+		t.Errorf("%d walks, want one for a start, each stop and the scan", walks)
+	}
+}
+
+func TestAStartLeavesTheDeletionOfDiscardedFilesToAReview(t *testing.T) {
+	w := newWorld(t)
+	h := w.save(w.n1, ann)
+	h.Close(t.Context())
+	w.check(w.n1.reviewRequested(t.Context()))
+	w.commit(&fsm.MoveFiles{ID: ann, From: "n1"})
+	_, err := w.open(w.n1, ann)
+	w.check(err)
+	trash := filepath.Join(w.n1.c.Dir, "trash")
+	if hasFiles(h.dir) || !hasFiles(trash) {
+		t.Error("the home was not moved to the trash")
+	}
+	w.check(w.n1.reviewRequested(t.Context()))
+	if hasFiles(trash) {
+		t.Error("the discarded files remain")
+	}
+}

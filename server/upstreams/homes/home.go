@@ -126,6 +126,13 @@ func (h *Home) planPaths(ctx context.Context) (err error) {
 // register checks that this node has the files of the process, creates its directories, and adds h to the store.
 func (h *Home) register(ctx context.Context, u *record.Upstream, c *process.Command) error {
 	s := h.store
+	unlock := s.lockOwner(h.id)
+	defer unlock()
+	if h.cache != "" {
+		if err := s.examineCache(h.id); err != nil {
+			return err
+		}
+	}
 	s.disk.acquire()
 	defer s.disk.release()
 	for _, id := range slices.Compact([]record.FilesID{h.found.ID, h.id}) {
@@ -205,7 +212,7 @@ func (h *Home) create(ctx context.Context, u *record.Upstream) error {
 			WithHint("an administrator can run: mcpraft upstreams files %s --user USER, with --discard, or with --to %s to pass them on", u.Alias, h.store.c.Self)
 	}
 	if inherited {
-		if err := confine.RemoveAll(h.cache); err != nil {
+		if err := h.store.moveToTrash(h.cache); err != nil {
 			return err
 		}
 	}
@@ -418,12 +425,10 @@ func (h *Home) Close(ctx context.Context) {
 	h.closed = true
 	defer s.requestReview(keyOf(h.id))
 
-	s.disk.acquire()
 	var err error
 	if h.cache != "" && !h.abandoned.Load() {
 		err = h.releaseCache()
 	}
-	s.disk.release()
 
 	h.requests++
 	err = errors.Join(err, h.check(ctx))

@@ -14,11 +14,10 @@ import (
 
 // Suffixes of the files next to a home.
 const (
-	markerSuffix  = ".json"
-	movedSuffix   = ".moved"
-	cacheSuffix   = ".cache"
-	expiredSuffix = ".expired"
-	readySuffix   = ".ready"
+	markerSuffix = ".json"
+	movedSuffix  = ".moved"
+	cacheSuffix  = ".cache"
+	readySuffix  = ".ready"
 )
 
 // Versions of a marker. A node writes the lowest version that has the marker's fields.

@@ -96,7 +96,11 @@ func (s *Store) reviewRequested(ctx context.Context) error {
 	if all {
 		return s.scan(ctx)
 	}
+	err := s.reviewOwners(ctx, keys)
+	return errors.Join(err, s.emptyTrash())
+}
 
+func (s *Store) reviewOwners(ctx context.Context, keys []key) error {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	var ids []record.FilesID
@@ -145,7 +149,8 @@ func (s *Store) scan(ctx context.Context) error {
 	if err == nil {
 		s.forgetUnusedExcept(ids)
 	}
-	return errors.Join(err, s.reviewEach(ctx, ids))
+	reviewErr := s.reviewEach(ctx, ids)
+	return errors.Join(err, reviewErr, s.emptyTrash())
 }
 
 // forgetUnusedExcept forgets the unused copies that an administrator has deleted.
@@ -170,13 +175,8 @@ func (s *Store) reviewEach(ctx context.Context, ids []record.FilesID) error {
 // review carries out a move, a discard or an erasure of the files id, expires their cache, and announces them if they
 // have no binding.
 func (s *Store) review(ctx context.Context, id record.FilesID) error {
-	expireErr := s.settleAndExpire(ctx, id)
-	// The marker outlasts the cache, so that a scan finds what a crash leaves.
-	if err := confine.RemoveAll(s.path(id) + expiredSuffix); err != nil {
+	if err := s.settleAndExpire(ctx, id); err != nil {
 		return err
-	}
-	if expireErr != nil {
-		return expireErr
 	}
 
 	s.disk.acquire()
@@ -196,17 +196,19 @@ func (s *Store) review(ctx context.Context, id record.FilesID) error {
 }
 
 func (s *Store) settleAndExpire(ctx context.Context, id record.FilesID) error {
+	unlock := s.lockOwner(id)
+	defer unlock()
 	s.disk.acquire()
-	defer s.disk.release()
-	if err := s.settle(ctx, id); err != nil {
-		return err
-	}
-	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	err := s.settle(ctx, id)
+	running := len(s.open[keyOf(id)]) > 0
+	s.disk.release()
 	if err != nil {
 		return err
 	}
-	defer view.Close()
-	return s.expireCache(view, id)
+	if running {
+		return nil
+	}
+	return s.expireCache(ctx, id)
 }
 
 // candidates returns the files that have a marker on this node, or a pending discard or erasure. It also removes the
@@ -308,22 +310,21 @@ func (s *Store) giveUp(id record.FilesID, m marker, moved bool) error {
 
 	home := s.path(id)
 	original := home + movedSuffix
-	if err := removeAll(original, original+cacheSuffix); err != nil {
+	if err := s.moveToTrash(original, original+cacheSuffix); err != nil {
 		return err
 	}
 	if !moved || !exists(home) {
-		return removeAll(home, home+cacheSuffix, home+expiredSuffix, home+readySuffix, home+markerSuffix)
+		return s.moveToTrash(home, home+cacheSuffix, home+readySuffix, home+markerSuffix)
 	}
 
-	if err := s.examineCache(id); err != nil {
-		return err
-	}
-	if keepsCache(home) && exists(home+cacheSuffix) {
+	unexamined := exists(home + readySuffix)
+	mayHaveData := unexamined || keepsCache(home)
+	if mayHaveData && exists(home+cacheSuffix) {
 		if err := os.Rename(home+cacheSuffix, original+cacheSuffix); err != nil {
 			return err
 		}
 	}
-	if err := removeAll(home+cacheSuffix, home+readySuffix); err != nil {
+	if err := s.moveToTrash(home+cacheSuffix, home+readySuffix); err != nil {
 		return err
 	}
 	// An erasure must still find the copy.

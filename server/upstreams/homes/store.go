@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -47,17 +48,20 @@ type Store struct {
 	leaving func() bool
 	wake    chan struct{} // capacity 1; triggers Run
 
+	changedAfter func(cache string, t time.Time) bool // tests replace it
+
 	disk  lock      // held while directories are created or removed; guards open and slots
 	open  homeIndex // the homes whose processes have not exited, by owner
 	slots homeIndex // the same homes, by slot
 
 	mu         sync.Mutex
 	known      map[key]record.Files
-	generation uint64               // counts changes, so that a read that raced with one is not cached
-	unused     map[key]record.Files // copies that no process can use
-	pending    map[key]bool         // the files that Run reviews next; at most maxKnown
-	scanAll    bool                 // Run reviews all files next
-	installing map[string]bool      // the upstreams whose launchers fill a package cache
+	generation uint64                // counts changes, so that a read that raced with one is not cached
+	unused     map[key]record.Files  // copies that no process can use
+	pending    map[key]bool          // the files that Run reviews next; at most maxKnown
+	scanAll    bool                  // Run reviews all files next
+	installing map[string]bool       // the upstreams whose launchers fill a package cache
+	locked     map[key]chan struct{} // see lockOwner; a channel is closed when its lock is released
 }
 
 type key struct{ alias, owner string }
@@ -69,6 +73,27 @@ type lock chan struct{}
 
 func (l lock) acquire() { l <- struct{}{} }
 func (l lock) release() { <-l }
+
+// lockOwner prevents the start of a process with the files id until unlock is called. Call it before s.disk.acquire.
+func (s *Store) lockOwner(id record.FilesID) (unlock func()) {
+	k := keyOf(id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.locked[k] != nil {
+		previous := s.locked[k]
+		s.mu.Unlock()
+		<-previous
+		s.mu.Lock()
+	}
+	released := make(chan struct{})
+	s.locked[k] = released
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.locked, k)
+		close(released)
+	}
+}
 
 // New returns a Store, and registers its peer call. command returns this node's command for an upstream. leaving
 // reports whether this node starts no processes, because it is about to stop.
@@ -87,6 +112,9 @@ func New(node Node, command func(context.Context, *record.Upstream) (process.Com
 		pending:    make(map[key]bool),
 		scanAll:    true,
 		installing: make(map[string]bool),
+		locked:     make(map[key]chan struct{}),
+
+		changedAfter: changedAfter,
 	}
 	node.Handle(opQuery.ServedBy(func(ctx context.Context, _ peer.From, q Query) (Report, error) { return s.report(ctx, q) }))
 	node.Watch(s.watch)
