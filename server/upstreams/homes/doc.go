@@ -9,9 +9,10 @@
 //
 // Prepare decides before each start whether a writable place is private, bound or denied. The home, the package cache
 // and the temporary directory are private, and the first file in a user's home binds that user to the node. A
-// writable directory that the command names, or a path that does not exist yet, binds the whole upstream before the
-// start. A named file that exists binds it when the server changes it, because the server may only read it. Package
-// placement follows the bindings. docs/format/files.md describes the records and directories.
+// writable directory that the command names, a path that does not exist yet, or a data file of several processes binds
+// the whole upstream before the start. Another named file binds it when the server changes it, because the server may
+// only read it. Package placement follows the bindings.
+// docs/format/files.md describes the records and directories.
 //
 // # Guarantees
 //

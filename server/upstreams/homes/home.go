@@ -83,7 +83,7 @@ func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner
 	if u.Files == "" && !private.ReplaceHome {
 		h.nodeCache = nodeCache(c)
 	}
-	if err := h.planPaths(ctx); err != nil {
+	if err := h.planPaths(ctx, u); err != nil {
 		return nil, err
 	}
 	if err := h.register(ctx, u, c); err != nil {
@@ -101,7 +101,7 @@ func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner
 }
 
 // planPaths selects the paths that bind the upstream before the start.
-func (h *Home) planPaths(ctx context.Context) (err error) {
+func (h *Home) planPaths(ctx context.Context, u *record.Upstream) (err error) {
 	if len(h.paths) == 0 {
 		return nil
 	}
@@ -115,7 +115,9 @@ func (h *Home) planPaths(ctx context.Context) (err error) {
 		if isDirectory && (h.early || p.argument) {
 			h.found.Paths = append(h.found.Paths, p.path)
 		}
-		if h.early && p.isAwaited() {
+		// Processes on two nodes must not start with their own copies of a data file.
+		sharesData := !u.SharesProcess() && p.isDataFile()
+		if h.early && (p.isAwaited() || sharesData) {
 			h.needsNode = true
 		}
 		return isDirectory && p.argument
@@ -355,10 +357,6 @@ func (h *Home) check(ctx context.Context) error {
 		return err
 	}
 	isNew := h.dir != "" && !own.Home && hasFiles(h.dir)
-	// The user must not end up on another node than a shared file that the server changes later.
-	if isNew && h.early && slices.ContainsFunc(h.paths, (*namedPath).isDataFile) {
-		h.needsNode = true
-	}
 	if err := h.bindShared(ctx); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func TestWritablePlacesBindBeforeTheStart(t *testing.T) {
 		"a grant":               {process.Command{Sandbox: strict}, atStart},
 		"a new file":            {process.Command{Args: []string{"--db=" + dir + "/new.db"}}, atStart},
 		"a new tree":            {process.Command{Env: []string{"OUT=" + dir + "/a/b/c"}}, atStart},
-		"a database":            {process.Command{Args: []string{dir + "/notes.db"}}, withHome},
+		"a database":            {process.Command{Args: []string{dir + "/notes.db"}}, atStart},
 		"a script":              {process.Command{Args: []string{dir + "/server.py", dir + "/server.yaml"}}, never},
 		"certificates":          {process.Command{Env: []string{"CA_DIR=" + dir + "/roots", "CA=" + dir + "/roots/a"}}, never},
 		"the path of a URL":     {process.Command{Args: []string{"--prefix=/no-such-api/v1"}}, never},

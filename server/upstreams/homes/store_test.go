@@ -170,22 +170,22 @@ func TestMissingHomeIsNeverReplaced(t *testing.T) {
 
 func TestNamedPathBindsAllUsers(t *testing.T) {
 	w := newWorld(t)
-	w.edit = func(c *process.Command, dir string) { c.Env = []string{"DB=" + dir + "/data/notes.db"} }
-	write(t, w.n1.c.Dir+"/data/notes.db", "")
-	write(t, w.n2.c.Dir+"/data/notes.db", "")
+	w.edit = func(c *process.Command, dir string) { c.Env = []string{"SETTINGS=" + dir + "/data/notes.yaml"} }
+	write(t, w.n1.c.Dir+"/data/notes.yaml", "")
+	write(t, w.n2.c.Dir+"/data/notes.yaml", "")
 	other, err := w.open(w.n2, bob)
 	w.check(errors.Join(err, other.End(t.Context())))
 	w.commit(&fsm.AcquireClaim{Claim: record.Claim{Name: record.ChildClaim("notes", other.slot), Node: "n2", Process: record.ID{2}}})
 	h, err := w.open(w.n1, ann)
 	w.check(err)
-	db := h.paths[0].path
-	write(t, db, "milk")
+	file := h.paths[0].path
+	write(t, file, "milk")
 	w.check(h.End(t.Context()))
 	if err := other.Begin(); !errors.Is(err, ErrElsewhere) {
 		t.Errorf("another node serves its own path: %v", err)
 	}
 	h.Close(t.Context())
-	w.check(os.Remove(db))
+	w.check(os.Remove(file))
 	if _, err := w.open(w.n1, bob); err == nil {
 		t.Error("a process started without the file")
 	}
