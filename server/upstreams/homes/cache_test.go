@@ -281,3 +281,17 @@ func TestAStartLeavesTheDeletionOfDiscardedFilesToAReview(t *testing.T) {
 		t.Error("the discarded files remain")
 	}
 }
+
+func TestANodeWithoutADirectoryUsesTemporaryCaches(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	w := newWorld(t, "")
+	c := process.Command{Path: "notes", Sandbox: confine.Policy{Level: confine.Off}}
+	h, err := w.n1.Open(t.Context(), &notes, record.HomeSlot(ann, ""), ann, &c)
+	w.check(err)
+	w.check(h.End(t.Context()))
+	h.Close(t.Context())
+	if c.Sandbox.Private.Cache != "" || hasFiles(dir) {
+		t.Errorf("the working directory has files, or the cache %q", c.Sandbox.Private.Cache)
+	}
+}

@@ -69,15 +69,16 @@ func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner
 	if !h.keeps && private == nil {
 		return nil, nil
 	}
+	lasting := private != nil && s.c.Dir != ""
 	servesUser := u.SessionMode == record.ModePerPrincipal && owner.User != record.Catalog
 	if h.keeps && (u.SharesProcess() || servesUser) {
 		h.own = keyOf(owner)
-		if private != nil {
+		if lasting {
 			h.dir = s.path(owner)
 			h.isHome = private.ReplaceHome
 		}
 	}
-	if private != nil {
+	if lasting {
 		h.cache = s.path(owner) + cacheSuffix
 	}
 	if u.Files == "" && !private.ReplaceHome {

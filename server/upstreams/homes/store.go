@@ -33,7 +33,7 @@ type Node interface {
 // Config holds the options of a Store.
 type Config struct {
 	Self   string // this node's name
-	Dir    string // holds the private directories of sandboxes
+	Dir    string // holds the private directories of sandboxes; if "", they are temporary
 	Logger *slog.Logger
 
 	// DiskIsScarce, if not nil, reports whether idle caches must make room.

@@ -130,9 +130,7 @@ func (d *privateDirs) home(s *Sandbox, name string) (string, error) {
 
 // temporary creates a directory that s.Close removes.
 func (d *privateDirs) temporary(s *Sandbox) (string, error) {
-	parent := filepath.Join(d.root, "tmp")
-	d.clean.Do(func() { _ = RemoveAll(parent) })
-	parent, err := createResolved(parent)
+	parent, err := d.temporaryParent()
 	if err != nil {
 		return "", err
 	}
@@ -141,6 +139,16 @@ func (d *privateDirs) temporary(s *Sandbox) (string, error) {
 		s.remove = append(s.remove, dir)
 	}
 	return dir, err
+}
+
+// temporaryParent returns the directory that holds the temporary directories. Without a root, that is the system's.
+func (d *privateDirs) temporaryParent() (string, error) {
+	if d.root == "" {
+		return filepath.EvalSymlinks(os.TempDir())
+	}
+	parent := filepath.Join(d.root, "tmp")
+	d.clean.Do(func() { _ = RemoveAll(parent) })
+	return createResolved(parent)
 }
 
 // createResolved creates dir and returns its path without symbolic links.
