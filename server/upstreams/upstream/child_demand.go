@@ -71,9 +71,14 @@ func (up *upstream) respondWithoutProcess(d *delivery, stopped func() bool) *mcp
 	return nil
 }
 
-// hasProcess reports whether this node runs a process for k that accepts calls.
+// hasProcess reports whether this node runs a process for k that accepts calls. The process of a retired upstream
+// does not count, although its drain may not have begun. A listener would otherwise start its successor.
 func (up *upstream) hasProcess(k sessionKey) bool {
-	_, ok := up.ups.children.table.Slot(up.claimName(k)).Accepting()
+	sl := up.ups.children.table.Slot(up.claimName(k))
+	if owner, ok := sl.Owner().(*upstream); ok && owner.ctx.Err() != nil {
+		return false
+	}
+	_, ok := sl.Accepting()
 	return ok
 }
 

@@ -54,6 +54,13 @@ func (sl *Slot) SetOwner(owner any) {
 	sl.owner = owner
 }
 
+// Owner returns the value of the last SetOwner, or nil.
+func (sl *Slot) Owner() any {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	return sl.owner
+}
+
 // Prepare drains and stops the slot's previous process, and then waits for the failure backoff. The
 // starter of that process limits the drain. Prepare returns ErrBlocked if no process may start, or if
 // ctx ends: a start under an outdated record must not stop its successor's process.
