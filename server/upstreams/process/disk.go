@@ -178,6 +178,7 @@ func (g *diskGuard) forgetSizes() {
 	for _, a := range g.list() {
 		a.measured = false
 		a.size = diskSize{}
+		a.suspected = 0
 		a.elsewhere = 0
 		g.mu.Lock()
 		a.hold = nil
@@ -210,26 +211,35 @@ func (g *diskGuard) measure(space diskSpace, lost int64) {
 		g.enforce(activity.account, space)
 		g.forgetRemovedDirs(*activity)
 	}
-	attribute(lost, active)
+	matched := suspect(lost, active)
 	for _, a := range accounts {
-		if lost < 0 {
-			a.elsewhere = max(a.elsewhere+lost, 0)
-		}
-		if !space.scarce() {
+		switch {
+		case !space.scarce():
 			a.baseline = a.size
+			a.suspected = 0
 			a.elsewhere = 0
+		case lost < 0:
+			a.suspected = max(a.suspected+lost, 0)
+			a.elsewhere = max(a.elsewhere+lost, 0)
+		case !matched: // another program is filling the disk
+			a.suspected = max(a.suspected-lost, 0)
+		case space.critical(lost):
+			a.elsewhere += a.suspected
+			a.suspected = 0
 		}
 		g.enforce(a, space)
-		if a.growth(space) == 0 {
+		if a.growth(space) == 0 && a.suspected == 0 {
 			g.dropIfUnused(a)
 		}
 	}
 }
 
-// attribute divides a loss of space that the private directories do not explain, such as an export or an open file
-// that was deleted. Writes also go to pipes and other disks, and other programs fill this disk too. Tenants are
-// therefore charged only if their unexplained writes are about as large as the loss.
-func attribute(lost int64, active []diskActivity) {
+// suspect divides a loss of space that the private directories do not explain, such as an export or an open file that
+// was deleted, among the tenants whose unexplained writes are about as large. It reports whether there are any.
+//
+// That is no proof: writes also go to pipes and into existing files, and other programs fill this disk too. A
+// suspicion therefore counts only when the node is about to reject everyone's calls.
+func suspect(lost int64, active []diskActivity) bool {
 	const maxCopies = 4 // of the same data, as in a pipeline
 	var suspects []diskActivity
 	var total int64
@@ -239,13 +249,14 @@ func attribute(lost int64, active []diskActivity) {
 			total += activity.written
 		}
 	}
-	if total < lost/2 {
-		return
+	if total == 0 || total < lost/2 {
+		return false
 	}
+	fraction := min(float64(lost)/float64(total), 1)
 	for _, activity := range suspects {
-		fraction := min(float64(lost)/float64(total), 1)
-		activity.account.elsewhere += int64(fraction * float64(activity.written))
+		activity.account.suspected += int64(fraction * float64(activity.written))
 	}
+	return true
 }
 
 // enforce evicts and holds the tenant of a if its files are excessive, and otherwise releases it.

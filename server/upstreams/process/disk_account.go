@@ -5,15 +5,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"time"
-)
-
-const (
-	// maxRewrites is how often a tenant is assumed to rewrite one of its files between two measurements.
-	maxRewrites = 64
-
-	// timestampLag is how far the timestamp of a file can be behind the clock.
-	timestampLag = 20 * time.Millisecond
 )
 
 // A diskAccount follows the files of one tenant, also between its processes.
@@ -27,11 +18,11 @@ type diskAccount struct {
 	hold      *Eviction       // nil while the tenant can start processes
 
 	// diskGuard.checking guards these fields.
-	measured   bool
-	measuredAt time.Time
-	size       diskSize
-	baseline   diskSize // the least size since the disk became scarce
-	elsewhere  int64    // estimated growth outside dirs, since the disk became scarce
+	measured  bool
+	size      diskSize
+	baseline  diskSize // the least size since the disk became scarce
+	suspected int64    // writes outside dirs that have matched a loss of space
+	elsewhere int64    // suspected writes that count, because the disk has become critical
 }
 
 // writeCounters holds the counters of a child at the last measurement. diskGuard.checking guards them.
@@ -81,11 +72,7 @@ func (p *Process) written() int64 {
 // free space that no other account has explained. It leaves in d.written what the directories cannot explain.
 func (d *diskActivity) measure(space diskSpace, lost int64) (grown int64) {
 	a := d.account
-	since := a.measuredAt.Add(-timestampLag)
-	a.measuredAt = time.Now()
-	size, modified, complete := measureDirs(d.dirs, since)
-	written := d.written
-	d.written = max(written-maxRewrites*modified, 0)
+	size, complete := measureDirs(d.dirs)
 	if !complete && space.cost(size) < space.cost(a.size) {
 		return 0
 	}
@@ -93,10 +80,11 @@ func (d *diskActivity) measure(space diskSpace, lost int64) (grown int64) {
 		// Without an earlier size, only what the tenant has written can be new.
 		a.measured = true
 		a.size = size
-		a.size.bytes -= min(size.bytes, written, max(lost, 0))
+		a.size.bytes -= min(size.bytes, d.written, max(lost, 0))
 		a.baseline = a.size
 	}
 	grown = space.cost(size) - space.cost(a.size)
+	d.written = max(d.written-max(grown, 0), 0)
 	a.size = size
 	a.baseline = a.baseline.atMost(size)
 	return grown

@@ -35,7 +35,7 @@ func newTestDisk(t *testing.T, foreignMiB int64) *testDisk {
 	d.runner = NewRunner(Config{SandboxDir: d.root, Disk: Disk{
 		Levels: func(total uint64) (warning, reserve uint64) { return total / 100 * 15, total / 100 * 5 },
 		space: func() (free, total, freeFiles, files uint64, err error) {
-			size, _, _ := measureDirs([]string{d.root}, time.Time{})
+			size, _ := measureDirs([]string{d.root})
 			return uint64(d.free()), testDiskSize, d.inodes - min(uint64(size.files), d.inodes), d.inodes, nil
 		},
 	}})
@@ -44,7 +44,7 @@ func newTestDisk(t *testing.T, foreignMiB int64) *testDisk {
 }
 
 func (d *testDisk) free() int64 {
-	size, _, _ := measureDirs([]string{d.root}, time.Time{})
+	size, _ := measureDirs([]string{d.root})
 	return max(testDiskSize-d.foreign-size.bytes, 0)
 }
 
@@ -238,9 +238,10 @@ func TestWritesOutsideTheHomeCount(t *testing.T) {
 	d := newTestDisk(t, 80)
 	notes := d.start("notes")
 	s := d.start("exports")
+	s.append("log", 1<<10)
 	s.untilEvicted(func() bool {
 		notes.append("notes", 4)
-		return s.append("../export", 512)
+		return s.run("echo >> log; head -c 512K /dev/urandom >> ../export")
 	})
 	if !strings.Contains(s.Eviction().Reason, "outside its home") || notes.Eviction() != nil {
 		t.Errorf("evictions: %+v", d.runner.Evictions())

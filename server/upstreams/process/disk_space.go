@@ -75,6 +75,10 @@ func (s diskSpace) watched() bool { return s.free <= 2*s.warning }
 
 func (s diskSpace) scarce() bool { return s.free <= s.warning }
 
+// critical reports whether two more losses of the size lost would leave only the last quarter of the space between
+// the warning level and the floor.
+func (s diskSpace) critical(lost int64) bool { return s.room()-2*lost <= (s.warning-s.floor)/4 }
+
 // room returns the space that children can still use.
 func (s diskSpace) room() int64 { return max(s.free-s.floor, 0) }
 
@@ -99,9 +103,8 @@ func (a diskSize) atMost(b diskSize) diskSize {
 }
 
 // measureDirs returns the size of everything below dirs. It follows no link, and counts a file with hard links once.
-// modified is the part of the bytes in files that were written after the time since. The results are too small if
-// complete is false.
-func measureDirs(dirs []string, since time.Time) (size diskSize, modified int64, complete bool) {
+// The result is too small if complete is false.
+func measureDirs(dirs []string) (size diskSize, complete bool) {
 	const blockSize = 512
 	deadline := time.Now().Add(walkTimeout)
 	linked := make(map[uint64]bool)
@@ -125,15 +128,12 @@ func measureDirs(dirs []string, since time.Time) (size diskSize, modified int64,
 		}
 		size.bytes += st.Blocks * blockSize
 		size.files++
-		if !entry.IsDir() && info.ModTime().After(since) {
-			modified += st.Blocks * blockSize
-		}
 		return nil
 	}
 	for _, dir := range dirs {
 		_ = filepath.WalkDir(dir, visit) // visit returns no error
 	}
-	return size, modified, time.Now().Before(deadline)
+	return size, time.Now().Before(deadline)
 }
 
 // DiskIsScarce reports whether the file system of the sandbox directory has reached its warning level.
