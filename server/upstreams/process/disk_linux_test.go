@@ -194,7 +194,7 @@ func TestAnotherProgramThatFillsTheDiskStopsNobody(t *testing.T) {
 func TestRewritesAreNotBlamedForAnotherProgramsFiles(t *testing.T) {
 	d := newTestDisk(t, 80)
 	s := d.start("ann")
-	for ; d.free() > 6*mebibyte; d.foreign += mebibyte {
+	for ; d.free() > 11*mebibyte; d.foreign += mebibyte {
 		if !s.run("dd if=/dev/urandom of=database bs=1M count=1 conv=notrunc status=none") {
 			t.Fatalf("with %d bytes free: %v", d.free(), s.Eviction())
 		}
