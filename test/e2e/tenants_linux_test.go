@@ -242,6 +242,9 @@ func TestAHomeThatFillsTheDiskStopsOnlyItsUser(t *testing.T) {
 	bob.mustCall("note")
 
 	awaitStopped(c, bob.mustCall("fill"))
+	if stdout, _, _ := c.Run("status"); strings.Contains(stdout, "browser is failing") {
+		t.Errorf("one user's files count as a failure of the upstream:\n%s", stdout)
+	}
 	callAsNewUser(c, "dee")
 	_, err := bob.call("note")
 	if err == nil || !strings.Contains(err.Error(), "mcpraft upstreams files") {

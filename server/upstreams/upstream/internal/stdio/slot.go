@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/egress"
@@ -37,6 +38,7 @@ type Slot struct {
 	startedAt   time.Time     // when child started
 	lastExit    string        // how the last process ended
 	lastFailure string        // reason for the last failure
+	overShare   bool          // the last failure was a user exceeding a share of the node, which is no fault of the upstream
 	start       *startAttempt // pending start; nil if there is none or the process has responded
 	blocked     bool          // no process may start, because the claim is moving to another node
 	owner       any           // the configuration that failures are counted for
@@ -95,7 +97,9 @@ func (sl *Slot) recordExit(c *Child) {
 	if sl.child != c {
 		return
 	}
-	sl.child, sl.lastExit, sl.standby = nil, c.Proc.How(), nil
+	sl.child = nil
+	sl.lastExit = c.Proc.How()
+	sl.standby = nil
 	if c.stopping.Load() {
 		return
 	}
@@ -103,6 +107,9 @@ func (sl *Slot) recordExit(c *Child) {
 		sl.failures = 0
 	}
 	sl.recordFailureLocked("its process ended: " + sl.lastExit)
+	if e := c.Proc.Eviction(); e != nil && e.Tenant.User != (record.Principal{}) {
+		sl.overShare = e.Trouble == process.OverDisk || e.Trouble == process.OverTasks
+	}
 }
 
 // RecordFailure records that a process could not be started or used.
@@ -115,6 +122,7 @@ func (sl *Slot) RecordFailure(reason string) {
 // recordFailureLocked records a failure and sets the backoff. sl.mu must be held.
 func (sl *Slot) recordFailureLocked(reason string) {
 	sl.lastFailure = reason
+	sl.overShare = false
 	sl.failures++
 	sl.restartAt = time.Now().Add(min(minRestartDelay<<min(sl.failures-1, 10), maxRestartDelay))
 }
@@ -150,7 +158,8 @@ func (sl *Slot) blockIfEmpty() bool {
 func (sl *Slot) DownReason() (reason string) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.failures == 0 || sl.child != nil && (sl.start == nil || time.Since(sl.startedAt) > stableAfter) {
+	replaced := sl.child != nil && (sl.start == nil || time.Since(sl.startedAt) > stableAfter)
+	if sl.failures == 0 || sl.overShare || replaced {
 		return ""
 	}
 	return sl.lastFailure
