@@ -79,7 +79,7 @@ func TestFailedFlushIsRetriedWithPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var disk tableDisk
 		m, _ := disk.open(t, syscall.ENOSPC)
-		defer m.Close()
+		defer func() { _ = m.Close() }()
 		flushed, err := pebbleDB(m.current.db).AsyncFlush()
 		if err != nil {
 			t.Fatal(err)

@@ -157,7 +157,7 @@ func grantTargets(paths []string) (targets []string) {
 func statInode(dirfd int, path string) (id inode, isDir bool, err error) {
 	var st unix.Statx_t
 	err = unix.Statx(dirfd, path, unix.AT_EMPTY_PATH|unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO, &st)
-	return inode{st.Dev_major, st.Dev_minor, st.Ino}, st.Mode&unix.S_IFMT == unix.S_IFDIR, err
+	return inode{major: st.Dev_major, minor: st.Dev_minor, number: st.Ino}, st.Mode&unix.S_IFMT == unix.S_IFDIR, err
 }
 
 func inodesOf(e *exclusion) map[inode]bool {
