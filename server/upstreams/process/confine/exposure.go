@@ -2,13 +2,6 @@ package confine
 
 import "slices"
 
-// An inode identifies a file. Landlock rules apply to inodes, so a rule for a hard link or a bind
-// mount would also cover the original.
-type inode struct {
-	major, minor uint32
-	number       uint64
-}
-
 // SecretFiles identifies the files to which the secret paths lead at one time, and the directories above them.
 type SecretFiles struct{ inodes []inode }
 

@@ -153,6 +153,13 @@ func grantTargets(paths []string) (targets []string) {
 	return targets
 }
 
+// An inode identifies a file. Landlock rules apply to inodes, so a rule for a hard link or a bind
+// mount would also cover the original.
+type inode struct {
+	major, minor uint32
+	number       uint64
+}
+
 // statInode returns the inode of path, relative to dirfd, without waiting for a file server.
 func statInode(dirfd int, path string) (id inode, isDir bool, err error) {
 	var st unix.Statx_t

@@ -15,5 +15,7 @@ func detect() Support {
 
 func (*Sandbox) launch(*exec.Cmd, *Policy) error { return errors.ErrUnsupported }
 
+type inode struct{}
+
 // SecretFiles returns no files, because no program has rules on this platform.
 func (*Protected) SecretFiles() SecretFiles { return SecretFiles{} }
