@@ -2,7 +2,6 @@ package process
 
 import (
 	"crypto/rand"
-	"os"
 	"strings"
 	"syscall"
 )
@@ -15,9 +14,10 @@ const familyVariable = "MCPRAFT_PROCESS"
 func (r *Runner) newMark() string { return r.markPrefix + rand.Text() }
 
 // isDetached reports whether p can be a daemon: it runs as this process's user, in another session than its parent.
+// That includes the children of this process, which inherits every daemon if it is PID 1.
 func (t *processTable) isDetached(p *processInfo) bool {
 	parent := t.processes[p.parent]
-	return p.ownUser && p.parent != os.Getpid() && (parent == nil || parent.session != p.session)
+	return p.ownUser && (parent == nil || parent.session != p.session)
 }
 
 // adoptDaemons adds each daemon in the table to the family that has started it. It kills the daemons of children

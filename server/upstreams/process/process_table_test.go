@@ -1,6 +1,7 @@
 package process
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -37,5 +38,16 @@ func TestAnOrphanDoesNotJoinTheFamilyThatReusesItsParentsPID(t *testing.T) {
 	table.add(&processInfo{pid: 20, parent: 10, group: 20, started: 100})
 	if groups, _ := table.family([]int{10}); groups[20] {
 		t.Error("the family includes a process that is older than its first")
+	}
+}
+
+// As PID 1 of a container, the node becomes the parent of every daemon.
+func TestADaemonThatTheNodeHasInheritedIsDetached(t *testing.T) {
+	table := newProcessTable()
+	table.add(&processInfo{pid: os.Getpid(), session: 1})
+	daemon := &processInfo{pid: 1 << 30, parent: os.Getpid(), session: 2, ownUser: true}
+	table.add(daemon)
+	if !table.isDetached(daemon) {
+		t.Error("the daemon would belong to no child")
 	}
 }
