@@ -178,6 +178,7 @@ func (g *diskGuard) forgetSizes() {
 	for _, a := range g.list() {
 		a.measured = false
 		a.size = diskSize{}
+		a.permitted = 0
 		a.suspected = 0
 		a.elsewhere = 0
 		g.mu.Lock()
@@ -261,6 +262,9 @@ func suspect(lost int64, active []diskActivity) bool {
 
 // enforce evicts and holds the tenant of a if its files are excessive, and otherwise releases it.
 func (g *diskGuard) enforce(a *diskAccount, space diskSpace) {
+	if growth := a.growth(space); growth <= space.allowance() {
+		a.permitted = growth
+	}
 	reason := a.excess(space)
 	g.mu.Lock()
 	if reason == "" {

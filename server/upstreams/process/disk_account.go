@@ -21,6 +21,7 @@ type diskAccount struct {
 	measured  bool
 	size      diskSize
 	baseline  diskSize // the least size since the disk became scarce
+	permitted int64    // the growth when it was last within the allowance
 	suspected int64    // writes outside dirs that have matched a loss of space
 	elsewhere int64    // suspected writes that count, because the disk has become critical
 }
@@ -104,9 +105,10 @@ func (a *diskAccount) excess(space diskSpace) string {
 		return ""
 	}
 	const when = "when the node's disk was almost full"
-	growth := a.growth(space)
+	// The allowance shrinks when others take space, which must not stop a tenant that no longer grows.
+	limit := max(space.allowance(), a.permitted+minAllowance/4)
 	switch {
-	case space.cost(a.size) <= space.share() && growth <= space.allowance():
+	case space.cost(a.size) <= space.share() && a.growth(space) <= limit:
 		return ""
 	case a.writesOutside(space):
 		return fmt.Sprintf("it had just written about %d MiB outside its home %s", a.elsewhere>>20, when)

@@ -191,6 +191,18 @@ func TestAnotherProgramThatFillsTheDiskStopsNobody(t *testing.T) {
 	}
 }
 
+func TestEarlierGrowthStopsNobodyWhenTheRoomShrinks(t *testing.T) {
+	d := newTestDisk(t, 85)
+	s := d.start("ann")
+	s.run("true")
+	s.append("package", 1500)
+	for ; d.free() > 6*mebibyte; d.foreign += mebibyte {
+		if !s.append("notes", 4) {
+			t.Fatalf("with %d bytes free: %v", d.free(), s.Eviction())
+		}
+	}
+}
+
 func TestRewritesAreNotBlamedForAnotherProgramsFiles(t *testing.T) {
 	d := newTestDisk(t, 80)
 	s := d.start("ann")
