@@ -15,6 +15,8 @@ var files = table[record.Files]{
 	key: func(scope record.Scope, f *record.Files) []byte { return filesKey(scope, f.ID.Alias, f.ID.Owner()) },
 	redact: func(f *record.Files) string {
 		f.Former = nil
+		f.Transfer = record.HomeTransfer{}
+		f.Archive.Key = nil
 		return record.KindUpstream + "/" + f.ID.Alias
 	},
 }
@@ -57,16 +59,33 @@ func (t *tx) files(id record.FilesID) record.Files {
 
 // saveFiles stores f, which was bound to the node was, and counts the users who have files.
 func (t *tx) saveFiles(was string, f *record.Files) {
-	if count := tableFilesCount.textKey(t.scope, f.ID.Alias); !f.ID.Shared() && was == "" && f.Node != "" {
+	count := tableFilesCount.textKey(t.scope, f.ID.Alias)
+	switch {
+	case f.ID.Shared():
+	case was == "" && f.Node != "":
 		t.addCount(count, 1)
-	} else if !f.ID.Shared() && was != "" && f.Node == "" {
+	case was != "" && f.Node == "":
 		t.addCount(count, -1)
 	}
-	if f.Node == "" && len(f.Former) == 0 {
+	if f.Node == "" && len(f.Former) == 0 && f.Discarded == 0 {
 		files.drop(t, files.key(t.scope, f))
 	} else {
 		files.put(t, nil, f)
 	}
+}
+
+// discarded returns f without its binding. Its archives and its retained copies are to be deleted.
+func (t *tx) discarded(f record.Files) record.Files {
+	rest := record.Files{ID: f.ID, Former: f.Former, Discarded: f.Discarded}
+	if !f.Archive.ID.IsZero() {
+		rest.Discarded = t.now
+	}
+	for i, former := range rest.Former {
+		if former.Retained {
+			rest.Former[i] = record.FormerFiles{Node: former.Node, At: t.now}
+		}
+	}
+	return rest
 }
 
 // BindFiles records that a node has files. If that node has them already, it adds to the record.
@@ -97,6 +116,9 @@ func (c *BindFiles) apply(t *tx) Outcome {
 		f.Node = found.Node
 		f.Since = t.now
 		f.FirstUsed = found.FirstUsed
+		if t.meta.ClusterVersion >= HomeArchivesSince {
+			f.Created = t.now
+		}
 	}
 	f.Home = f.Home || found.Home
 	f.Written = f.Written || found.Written
@@ -141,7 +163,7 @@ func (c *MoveFiles) validate() error {
 }
 
 func (c *MoveFiles) apply(t *tx) Outcome {
-	if t.actor.Issuer == record.NodeIssuer { // it follows an erasure, after which no event can name the user
+	if t.actor.Issuer == record.NodeIssuer { // in logs before cluster version 9, it follows an erasure of the user
 		t.action = ""
 	}
 	f := t.files(c.ID)
@@ -149,14 +171,17 @@ func (c *MoveFiles) apply(t *tx) Outcome {
 	case f.Node != c.From:
 		return reject(fault.Precondition, "the files of upstream %s are no longer on node %s", quote(c.ID.Alias), c.From)
 	case c.To == "":
-		f = record.Files{ID: c.ID, Former: f.Former}
+		f = t.discarded(f)
 	case t.member(c.To) == nil:
 		return reject(fault.NotFound, "node %s is not a member", quote(c.To))
 	default:
-		f.Node, f.Since = c.To, t.now
+		f.Node = c.To
+		f.Since = t.now
+		f.Transfer = record.HomeTransfer{}
+		f.Recovered = false
 	}
 	for _, node := range append([]string{c.From}, c.Others...) {
-		f.Former = append(withoutFormer(f.Former, node), record.FormerFiles{Node: node, At: t.now, Moved: c.To != ""})
+		f.Former = withFormer(f.Former, record.FormerFiles{Node: node, At: t.now, Moved: c.To != ""})
 	}
 	f.Former = withoutFormer(f.Former, c.To)
 	t.saveFiles(c.From, &f)
@@ -165,6 +190,11 @@ func (c *MoveFiles) apply(t *tx) Outcome {
 
 func (*MoveFiles) rejections() []rejection {
 	return []rejection{{fault.Precondition, "the files are not on From"}, {fault.NotFound, "To is not a member"}}
+}
+
+// withFormer replaces the entry of a node in list.
+func withFormer(list []record.FormerFiles, former record.FormerFiles) []record.FormerFiles {
+	return append(withoutFormer(list, former.Node), former)
 }
 
 func withoutFormer(list []record.FormerFiles, node string) []record.FormerFiles {
@@ -218,6 +248,7 @@ func (t *tx) checkFiles(old, next *record.Upstream) Outcome {
 // unbindPaths drops the binding of an upstream that is removed, or that no longer keeps files.
 func (t *tx) unbindPaths(alias string) {
 	if f := t.files(record.FilesID{Alias: alias}); f.Node != "" {
-		t.saveFiles(f.Node, &record.Files{ID: f.ID, Former: f.Former})
+		rest := t.discarded(f)
+		t.saveFiles(f.Node, &rest)
 	}
 }

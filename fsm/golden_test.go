@@ -215,6 +215,9 @@ func goldenCommands() []Command {
 		&BindFiles{Files: record.Files{ID: record.FilesID{Alias: "notes"}, Node: "n1", Home: true, Paths: []string{"/srv/notes.db"}, Written: true}},
 		&MoveFiles{ID: record.FilesID{Alias: "notes", User: p}, From: "n1", Others: []string{"n2"}},
 		&ClearFiles{ID: record.FilesID{Alias: "notes", User: p}, Former: record.FormerFiles{Node: "n1", At: 5, Moved: true}},
+		&BeginTransfer{ID: record.FilesID{Alias: "notes", User: p}, From: "n1", Transfer: record.HomeTransfer{ID: record.ID{1}, To: "n2", Archive: record.ID{2}}},
+		&EndTransfer{ID: record.FilesID{Alias: "notes", User: p}, Transfer: record.ID{1}, Cancel: true},
+		&DiscardCopy{ID: record.FilesID{Alias: "notes", User: p}, Node: "n1"},
 		&SetClockOffsets{Offsets: record.ClockOffsets{{From: 5 << 16, AheadMS: 3, Found: 6 << 16}}},
 		&PutOriginCheck{Check: record.OriginCheck{
 			Alias: "wiki", Pinned: "corp com.example/wiki@1 d", Status: record.OriginDeprecated, Message: "use 2", Latest: "2", Checked: 5, Attempted: 6, Error: "HTTP 503",
@@ -430,6 +433,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/sealed_urls.txt
 		case *BindFiles, *MoveFiles, *ClearFiles:
 			continue // see scripts/files.txt
+		case *BeginTransfer, *EndTransfer, *DiscardCopy:
+			continue // see scripts/files_transfer.txt
 		case *SetClockOffsets:
 			continue // see TestDatesAreRightAfterClocksAreCorrected in test/cluster
 		case *PutOriginCheck:

@@ -75,6 +75,7 @@ func TestEveryConfigurationCommandHasAKind(t *testing.T) {
 		"PutSignIn EndSignIns":                "is a user's sign-in",
 		"SignOutUser ReleaseAddress":          "is a user's record",
 		"DropTaints DecideApproval MoveFiles": "is runtime state",
+		"EndTransfer DiscardCopy":             "is runtime state",
 
 		"PutDirectoryUser DeactivateDirectoryUser ClearDeactivation":                        "belongs to an identity provider",
 		"PutDirectoryGroup RemoveDirectoryGroup AddDirectoryMembers RemoveDirectoryMembers": "belongs to an identity provider",

@@ -26,6 +26,7 @@ var VersionGates = []VersionGate{
 	{NamedUsersSince, "a grant to a user without an identity provider", grantsToNamedUser},
 	{LastingReviewsSince, "a review that outlasts its upstream", hasLastingReview},
 	{SandboxWaiversSince, "an upstream that needs a sandbox unless its command waives it", needsSandboxWaiver},
+	{HomeArchivesSince, "the archive or the transfer of a home", namesArchiveOrTransfer},
 }
 
 func isSinglePlan(p *Proposal) bool {

@@ -53,6 +53,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		Self:         s.c.Node.Node,
 		Dir:          g.SandboxDir,
 		DiskIsScarce: func() bool { return s.processes.DiskIsScarce() },
+		HasRoom:      func(bytes, files int64) bool { return s.processes.HasRoom(bytes, files) },
 		Logger:       s.log,
 	})
 	s.placement = placement.New(s.node, s.isOnlyMember, placement.Config{Self: s.c.Node.Node, Process: s.node.Status().Process, Actor: self, Logger: s.log})

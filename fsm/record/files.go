@@ -116,6 +116,31 @@ type Files struct {
 	Former []FormerFiles `cbor:"7,keyasint,omitempty"`
 
 	FirstUsed LogTime `cbor:"8,keyasint,omitempty"` // when a user's home was created; 0 before cluster version 9
+
+	Created   LogTime      `cbor:"9,keyasint,omitempty"` // when the files were first bound; 0 before cluster version 9
+	Transfer  HomeTransfer `cbor:"10,keyasint,omitzero"`
+	Archive   HomeArchive  `cbor:"11,keyasint,omitzero"`  // the latest
+	Discarded LogTime      `cbor:"12,keyasint,omitempty"` // the archives from before this time have yet to be deleted
+	Recovered bool         `cbor:"13,keyasint,omitempty"` // Node has not confirmed its home since the cluster was restored
+}
+
+// A HomeTransfer is a copy of a home that is in progress. No process starts in the home meanwhile.
+type HomeTransfer struct {
+	ID      ID     `cbor:"1,keyasint,omitzero"`
+	To      string `cbor:"2,keyasint,omitempty"`
+	Archive ID     `cbor:"3,keyasint,omitzero"` // the source of a restore; zero for a move
+}
+
+// A HomeArchive is a sealed copy of a home in the backup destination.
+type HomeArchive struct {
+	ID    ID      `cbor:"1,keyasint,omitzero"`
+	At    LogTime `cbor:"2,keyasint,omitempty"` // when the home was copied
+	Key   []byte  `cbor:"3,keyasint,omitempty"` // sealed by the key ring
+	Bytes int64   `cbor:"4,keyasint,omitempty"` // in the home's regular files
+	Files int64   `cbor:"5,keyasint,omitempty"`
+
+	Stored      int64   `cbor:"6,keyasint,omitempty"` // the size of the object
+	HomeCreated LogTime `cbor:"7,keyasint,omitempty"` // from the home's marker; identifies the holder of a home from before cluster version 9
 }
 
 // FormerFiles requires a node to give up its copy of the files, unless it has created that copy after At.
@@ -123,6 +148,9 @@ type FormerFiles struct {
 	Node  string  `cbor:"1,keyasint"`
 	At    LogTime `cbor:"2,keyasint"`
 	Moved bool    `cbor:"3,keyasint,omitempty"` // the node renames the copy instead of deleting it
+
+	// Retained is set if an archive has replaced the copy, which can be newer. The node does not change or serve it.
+	Retained bool `cbor:"4,keyasint,omitempty"`
 }
 
 // FormerOn returns the entry of f.Former for node.

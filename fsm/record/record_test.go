@@ -222,6 +222,11 @@ func samples() map[string]any {
 		}},
 		"upstream-withhold": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", WithholdIncompatible: true},
 		"upstream-files":    &Upstream{Alias: "notes", Transport: TransportStdio, Command: "notes", Files: FilesKeep},
+		"files-archived": &Files{
+			ID: FilesID{Alias: "notes"}, Node: "n1", Former: []FormerFiles{{Node: "n2", At: 4, Retained: true}}, Created: 3, Discarded: 2, Recovered: true,
+			Transfer: HomeTransfer{ID: ID{1}, To: "n3", Archive: ID{2}},
+			Archive:  HomeArchive{ID: ID{2}, At: 6, Key: []byte{7}, Bytes: 8, Files: 9, Stored: 10, HomeCreated: 1},
+		},
 		"files": &Files{
 			ID: FilesID{Alias: "notes", User: Principal{Issuer: "corp", Subject: "ann"}}, Node: "n1", Since: 5, Home: true,
 			Paths: []string{"/srv/notes.db"}, Written: true, Former: []FormerFiles{{Node: "n2", At: 4, Moved: true}},
@@ -455,6 +460,11 @@ func TestSamplesSetEveryField(t *testing.T) {
 				skip = !holder
 			} else if holder && value.Field(i).IsZero() {
 				skip = slices.Contains([]string{"token", "user", "session", "approval", "files"}, strings.Split(name, "-")[0])
+			}
+			if archived := i >= 8; name == "files-archived" {
+				skip = !archived
+			} else if archived && strings.HasPrefix(name, "files") {
+				skip = true
 			}
 			skip = skip || name == "user" && i > 2 // see user-identity
 			skip = skip || name == "settings" && field.Name == "Backend"

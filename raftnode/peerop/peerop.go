@@ -61,6 +61,11 @@ var (
 	UpstreamFollow    = row(433, forwarded)
 	UpstreamFiles     = row(434, shared)
 
+	HomeMove    = row(440, transfers)
+	HomeReceive = row(441, transfers)
+	HomeChunk   = row(442, transfers)
+	HomeRestore = row(443, transfers)
+
 	// The log archive.
 	ArchiveEntries = row(304, shared)
 	ArchiveFlush   = row(305, shared)

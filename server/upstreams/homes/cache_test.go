@@ -113,10 +113,9 @@ func TestDataInTheCacheIsFoundAfterACrash(t *testing.T) {
 }
 
 func TestACacheGoesAway(t *testing.T) {
-	erase := &fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf(record.UserOf(ann.User).String())}}
 	for name, end := range map[string]func(w *world, h *Home){
-		"erasure": func(w *world, _ *Home) { w.commit(erase) },
-		"removal": func(w *world, _ *Home) { w.commit(&fsm.RemoveUpstream{Alias: "notes"}) },
+		"discard of a copy": func(w *world, _ *Home) { w.commit(&fsm.DiscardCopy{ID: ann, Node: "n1"}) },
+		"removal":           func(w *world, _ *Home) { w.commit(&fsm.RemoveUpstream{Alias: "notes"}) },
 		"disuse": func(w *world, h *Home) {
 			w.check(os.Chtimes(h.cache, time.Time{}, time.Now().Add(-cacheLifetime-time.Hour)))
 		},

@@ -20,6 +20,7 @@
 //   - No process starts or receives a request in place of files that are on another node, or missing. The exception is
 //     a user whose home is apart from the shared files: the home's node serves that user.
 //   - The work for one start, request, binding or exit does not depend on the number of other homes.
-//   - A home is deleted only after a discard or an erasure. A node announces any other files that have no binding, for
-//     example after a crash or a restore.
+//   - A home is deleted only after a discard, or after a verified copy on another node has been bound. A node announces
+//     any other files that have no binding, for example after a crash or a restore.
+//   - A move or a restore that is interrupted at any step leaves one complete home in service (see transfer.go).
 package homes

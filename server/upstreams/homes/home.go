@@ -40,7 +40,9 @@ type Home struct {
 
 	ready     atomic.Bool // the process has completed its handshake
 	abandoned atomic.Bool // the files were moved or discarded
-	kill      atomic.Pointer[func()]
+	draining  atomic.Bool // the home is about to move
+	process   atomic.Pointer[Process]
+	ended     chan struct{} // closed when the store no longer lists h
 
 	checking  lock // guards the remaining fields
 	paths     []*namedPath
@@ -61,6 +63,7 @@ func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner
 		slot:     slot,
 		id:       owner,
 		keeps:    u.Files == record.FilesKeep,
+		ended:    make(chan struct{}),
 		checking: make(lock, 1),
 		paths:    places.named,
 		found:    record.Files{ID: record.FilesID{Alias: u.Alias}, Node: s.c.Self},
@@ -143,11 +146,14 @@ func (h *Home) register(ctx context.Context, u *record.Upstream, c *process.Comm
 			return err
 		}
 	}
-	if err := h.verify(); err != nil {
-		return err
-	}
 	own, err := s.binding(h.own)
 	if err != nil {
+		return err
+	}
+	if !own.Transfer.ID.IsZero() {
+		return ErrElsewhere
+	}
+	if err := h.verify(); err != nil {
 		return err
 	}
 	if own.Home && !h.reachesFiles() {
@@ -243,7 +249,7 @@ func (h *Home) create(ctx context.Context, u *record.Upstream) error {
 // isInherited reports whether a home from before cluster version 9 is that of an earlier holder of its user's ID.
 // Such a home has no holder in its name.
 func (h *Home) isInherited(view *fsm.View, m *marker) (bool, error) {
-	if m.Version != markerVersion || h.id.Shared() {
+	if m.Version == 0 || m.namesHolder() || h.id.Shared() {
 		return false, nil
 	}
 	since, err := view.HeldSince(0, h.id.User)
@@ -260,21 +266,41 @@ func usesCommandHome(view *fsm.View, command string) bool {
 	return false
 }
 
-// Started registers a function that kills the process and waits for it to exit.
-func (h *Home) Started(kill func()) {
+// A Process runs in a home.
+type Process interface {
+	// Kill ends the process immediately, and waits for it to exit.
+	Kill()
+	// Drain has the process stopped when its calls have finished. It does not wait.
+	Drain()
+}
+
+// Started registers the process of h.
+func (h *Home) Started(p Process) {
 	if h == nil {
 		return
 	}
-	if h.kill.Store(&kill); h.abandoned.Load() {
-		kill()
+	h.process.Store(&p)
+	if h.abandoned.Load() {
+		p.Kill()
+	}
+	if h.draining.Load() {
+		p.Drain()
 	}
 }
 
 // abandon kills the process, and ignores any files that it leaves.
 func (h *Home) abandon() {
 	h.abandoned.Store(true)
-	if kill := h.kill.Load(); kill != nil {
-		(*kill)()
+	if p := h.process.Load(); p != nil {
+		(*p).Kill()
+	}
+}
+
+// drain has the process stopped when it has started and its calls have finished.
+func (h *Home) drain() {
+	h.draining.Store(true)
+	if p := h.process.Load(); p != nil {
+		(*p).Drain()
 	}
 }
 
@@ -452,7 +478,7 @@ func (s *Store) CloseSlot(ctx context.Context, alias, slot string) {
 	list := slices.Clone(s.slots[key{alias, slot}])
 	s.disk.release()
 	for _, h := range list {
-		if h.kill.Load() != nil {
+		if h.process.Load() != nil {
 			h.Close(ctx)
 		}
 	}
@@ -468,6 +494,10 @@ func (s *Store) add(h *Home) {
 
 // remove undoes add. It can be called repeatedly. s.disk must be held.
 func (s *Store) remove(h *Home) {
+	if !slices.Contains(s.open[keyOf(h.id)], h) {
+		return
+	}
+	close(h.ended)
 	s.open.remove(keyOf(h.id), h)
 	s.slots.remove(key{h.id.Alias, h.slot}, h)
 }

@@ -23,7 +23,7 @@ const (
 // Versions of a marker. A node writes the lowest version that has the marker's fields.
 const (
 	markerVersion       = 1
-	holderMarkerVersion = 2
+	latestMarkerVersion = 2
 )
 
 // A marker describes the files of one owner on this node. The zero value stands for a missing marker.
@@ -36,7 +36,27 @@ type marker struct {
 
 	Holder    record.Holder  `json:"holder,omitzero"`
 	FirstUsed record.LogTime `json:"first_used,omitempty"` // see record.Files
+
+	Received record.LogTime `json:"received,omitempty"` // when a transfer brought the home to this node
+	Incoming incomingMark   `json:"incoming,omitzero"`
+	Archived archivedMark   `json:"archived,omitzero"`
 }
+
+// An incomingMark names the transfer of a received home, until this node knows its outcome.
+type incomingMark struct {
+	Transfer record.ID       `json:"transfer"`
+	Index    uint64          `json:"index"` // of the entry that has begun the transfer
+	Timeline record.Timeline `json:"timeline"`
+}
+
+// An archivedMark names the archive that has the contents of a home for as long as the home has the fingerprint.
+type archivedMark struct {
+	ID          record.ID `json:"id"`
+	Fingerprint string    `json:"fingerprint"`
+}
+
+// namesHolder reports whether the home was created for a known holder, which needs cluster version 9.
+func (m *marker) namesHolder() bool { return !m.Holder.IsZero() || m.FirstUsed != 0 }
 
 // readMarker reads the marker of the given home.
 func readMarker(home string) (marker, error) {
@@ -58,16 +78,16 @@ func parseMarker(data []byte) (marker, error) {
 	if err := json.Unmarshal(data, &m); err != nil {
 		return m, err
 	}
-	if m.Version != markerVersion && m.Version != holderMarkerVersion {
-		return m, fmt.Errorf("it has version %d, but this binary supports up to %d", m.Version, holderMarkerVersion)
+	if m.Version != markerVersion && m.Version != latestMarkerVersion {
+		return m, fmt.Errorf("it has version %d, but this binary supports up to %d", m.Version, latestMarkerVersion)
 	}
 	return m, nil
 }
 
 func (m marker) write(home string) error {
 	m.Version = markerVersion
-	if !m.Holder.IsZero() || m.FirstUsed != 0 {
-		m.Version = holderMarkerVersion
+	if m.namesHolder() || m.Received != 0 || !m.Archived.ID.IsZero() {
+		m.Version = latestMarkerVersion
 	}
 	data, _ := json.Marshal(m) // cannot fail
 	if err := durable.MkdirAll(durable.OS, filepath.Dir(home), 0o700); err != nil {

@@ -90,7 +90,7 @@ func FuzzMarker(f *testing.F) {
 	f.Add([]byte(`{"version":2,"user":{"issuer":"corp","subject":"ann"},"created":5,"holder":{"term":3,"delegate":4},"first_used":5}`))
 	f.Add([]byte(`{"version":3}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if m, err := parseMarker(data); err == nil && m.Version != markerVersion && m.Version != holderMarkerVersion {
+		if m, err := parseMarker(data); err == nil && m.Version != markerVersion && m.Version != latestMarkerVersion {
 			t.Errorf("accepted version %d", m.Version)
 		}
 	})

@@ -34,6 +34,8 @@ type Query struct {
 	Accept  *record.Files `cbor:"4,keyasint,omitempty"` // the node must have a copy, which it can use from then on
 	Measure []string      `cbor:"5,keyasint,omitempty"` // owners
 	Unused  bool          `cbor:"6,keyasint,omitempty"` // the report lists the unused copies
+
+	Holds *record.FilesID `cbor:"7,keyasint,omitempty"` // the report states only whether the node has this home
 }
 
 // A Report is the response to a Query.
@@ -44,6 +46,8 @@ type Report struct {
 	Missing []string        `cbor:"3,keyasint,omitempty"` // results of fsm.FilesKey
 	Unused  []record.Files  `cbor:"4,keyasint,omitempty"` // as of the last scan
 	Sizes   map[string]Size `cbor:"5,keyasint,omitempty"` // by owner; omits those that took too long
+
+	Holds bool `cbor:"6,keyasint,omitempty"`
 }
 
 // A Size summarizes the regular files of one owner.
@@ -63,6 +67,9 @@ func (s *Store) Query(ctx context.Context, node string, q Query) (Report, error)
 }
 
 func (s *Store) report(ctx context.Context, q Query) (r Report, err error) {
+	if q.Holds != nil {
+		return Report{Holds: s.holds(*q.Holds)}, nil
+	}
 	if q.MinIndex != 0 {
 		err = s.catchUp(ctx, q.MinIndex, key{q.Alias, record.SharedFiles})
 	}
@@ -124,13 +131,13 @@ func (s *Store) upstream(ctx context.Context, alias string) (u record.Upstream, 
 	return u, c
 }
 
-// accept checks that this node has a copy of f, and writes its marker. A command can name other directories on each
-// node, so paths are compared by their last element.
-func (s *Store) accept(ctx context.Context, f *record.Files) error {
-	home := s.path(f.ID)
+// markerFor returns this node's marker for the files of f, without its times. It returns an error unless this node
+// can run the upstream and has the paths outside the home. A command can name other directories on each node, so
+// paths are compared by their last element.
+func (s *Store) markerFor(ctx context.Context, f *record.Files) (marker, error) {
 	u, c := s.upstream(ctx, f.ID.Alias)
 	if c.Path == "" && !u.Disabled {
-		return fault.New(fault.Unsupported, "node %s cannot run the command %q", s.c.Self, u.Command).
+		return marker{}, fault.New(fault.Unsupported, "node %s cannot run the command %q", s.c.Self, u.Command).
 			WithStep(fault.StepAddCommand).
 			WithHint("add it to upstreams.commands in that node's configuration")
 	}
@@ -140,16 +147,36 @@ func (s *Store) accept(ctx context.Context, f *record.Files) error {
 			m.Paths = append(m.Paths, p.path)
 		}
 	}
-	needed := m.Paths
+	return m, s.checkCopied(f.ID, m.Paths...)
+}
+
+// checkCopied returns an error if this node lacks one of the paths that an administrator must copy.
+func (s *Store) checkCopied(id record.FilesID, paths ...string) error {
+	for _, path := range paths {
+		if !exists(path) {
+			return fault.New(fault.Precondition, "cannot move the files of upstream %s: node %s has no %s", id.Alias, s.c.Self, path).
+				WithHint("copy the files there first; to see their paths, run: mcpraft upstreams files %s", id.Alias)
+		}
+	}
+	return nil
+}
+
+// accept checks that this node has a copy of f, and writes its marker.
+func (s *Store) accept(ctx context.Context, f *record.Files) error {
+	home := s.path(f.ID)
+	m, err := s.markerFor(ctx, f)
+	if err != nil {
+		return err
+	}
+	var needed []string
 	if f.Home {
-		needed = append([]string{home}, needed...)
+		needed = append(needed, home)
 	}
 	if f.Home && keepsCache(home) {
 		needed = append(needed, home+cacheSuffix)
 	}
-	if i := slices.IndexFunc(needed, func(path string) bool { return !exists(path) }); i >= 0 {
-		return fault.New(fault.Precondition, "cannot move the files of upstream %s: node %s has no %s", f.ID.Alias, s.c.Self, needed[i]).
-			WithHint("copy the files there first; to see their paths, run: mcpraft upstreams files %s", f.ID.Alias)
+	if err := s.checkCopied(f.ID, needed...); err != nil {
+		return err
 	}
 	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -36,6 +35,7 @@ func (s *Store) Run(ctx context.Context) error {
 	retry := wait.Backoff{Min: scanPause, Max: scanTimeout}
 	tick := aligned.NewTicker(scarceInterval)
 	defer tick.Stop()
+	s.clearStaging()
 	lastScan := time.Now()
 	for {
 		pause := scanPause
@@ -124,13 +124,13 @@ func (s *Store) reviewOwners(ctx context.Context, keys []key) error {
 	return s.reviewEach(ctx, ids)
 }
 
-// localID returns the ID of the files k, if this node has their marker or must give them up.
+// localID returns the ID of the files k, if this node has their marker or must act on their binding.
 func (s *Store) localID(k key) (id record.FilesID, found bool, err error) {
 	f, err := s.binding(k)
 	if err != nil {
 		return id, false, err
 	}
-	if _, former := f.FormerOn(s.c.Self); former {
+	if s.mustSettle(&f) {
 		return f.ID, true, nil
 	}
 	if s.c.Dir == "" {
@@ -172,8 +172,8 @@ func (s *Store) reviewEach(ctx context.Context, ids []record.FilesID) error {
 	return errors.Join(errs...)
 }
 
-// review carries out a move, a discard or an erasure of the files id, expires their cache, and announces them if they
-// have no binding.
+// review carries out a move or a discard of the files id, expires their cache, and announces them if they have no
+// binding.
 func (s *Store) review(ctx context.Context, id record.FilesID) error {
 	if err := s.settleAndExpire(ctx, id); err != nil {
 		return err
@@ -211,8 +211,8 @@ func (s *Store) settleAndExpire(ctx context.Context, id record.FilesID) error {
 	return s.expireCache(ctx, id)
 }
 
-// candidates returns the files that have a marker on this node, or a pending discard or erasure. It also removes the
-// former caches of removed upstreams.
+// candidates returns the files that have a marker on this node, or whose binding needs an action. It also removes
+// the former caches of removed upstreams.
 func (s *Store) candidates(ctx context.Context) (ids []record.FilesID, err error) {
 	var markers, caches []string
 	if s.c.Dir != "" {
@@ -235,7 +235,7 @@ func (s *Store) candidates(ctx context.Context) (ids []record.FilesID, err error
 		if err != nil {
 			return nil, err
 		}
-		if _, former := f.FormerOn(s.c.Self); former || f.Node != "" && erasedSince(view, f.ID, f.Since) {
+		if s.mustSettle(&f) {
 			ids = append(ids, f.ID)
 		}
 	}
@@ -250,12 +250,14 @@ func (s *Store) candidates(ctx context.Context) (ids []record.FilesID, err error
 	return ids, err
 }
 
-// erasedSince reports whether the user of id was erased after the time t.
-func erasedSince(view *fsm.View, id record.FilesID, t record.LogTime) bool {
-	return !id.Shared() && t < view.ErasedAt(0, id.User)
+// mustSettle reports whether f requires an action of this node, also if the node has no marker.
+func (s *Store) mustSettle(f *record.Files) bool {
+	_, isFormer := f.FormerOn(s.c.Self)
+	return isFormer || s.mustCancel(f)
 }
 
-// settle gives up this node's copy of the files id if they were moved, discarded or erased. s.disk must be held.
+// settle ends an interrupted transfer of the files id, and gives up this node's copy if they were moved or discarded.
+// s.disk must be held.
 func (s *Store) settle(ctx context.Context, id record.FilesID) error {
 	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
@@ -266,33 +268,58 @@ func (s *Store) settle(ctx context.Context, id record.FilesID) error {
 	if err != nil {
 		return err
 	}
+	if s.mustCancel(&f) {
+		return s.cancelAndSettle(ctx, &f)
+	}
 	m, err := readMarker(s.path(id))
 	if err != nil {
 		return err
 	}
+	m, err = s.settleIncoming(view, &f, id, m)
+	if err != nil {
+		return err
+	}
 	former, isFormer := f.FormerOn(s.c.Self)
-	erased := m.Version != 0 && erasedSince(view, id, m.Created)
-	if f.Node != "" && (erased && f.Node == s.c.Self || erasedSince(view, id, f.Since)) {
-		if _, err := s.propose(ctx, id, &fsm.MoveFiles{ID: id, From: f.Node}); err != nil && fault.Of(err) != fault.Precondition {
-			return err
-		}
-		if f.Node == s.c.Self {
-			return s.settle(ctx, id)
-		}
+	if !isFormer || former.Retained && exists(s.path(id)) {
+		return nil
 	}
-	if erased || isFormer && m.Created < former.At { // a restore can repeat a discard that precedes these files
-		if err := s.giveUp(id, m, former.Moved && !erased); err != nil {
+
+	// A restore of the cluster can repeat a discard that precedes these files.
+	precedes := max(m.Created, m.Received) < former.At
+	if precedes && !former.Retained {
+		if err := s.giveUp(id, m, former.Moved); err != nil {
 			return err
 		}
 	}
-	if isFormer {
-		_, err = s.propose(ctx, id, &fsm.ClearFiles{ID: id, Former: former})
-	}
+	_, err = s.propose(ctx, id, &fsm.ClearFiles{ID: id, Former: former})
 	return err
 }
 
-// giveUp kills the processes that use the files id, and deletes their home and cache. After a move, it renames them
-// instead, because the other node's copy can be incomplete. s.disk must be held.
+// cancelAndSettle cancels the transfer of f, unless it has ended meanwhile, and acts on the result.
+func (s *Store) cancelAndSettle(ctx context.Context, f *record.Files) error {
+	if err := s.cancelTransfer(ctx, f.ID, f.Transfer.ID); err != nil {
+		return err
+	}
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	if err != nil {
+		return err
+	}
+	view.Close()
+	s.invalidate(keyOf(f.ID))
+	return s.settle(ctx, f.ID)
+}
+
+// abandonAll kills the processes of homes. s.disk must be held.
+func (s *Store) abandonAll(homes []*Home) {
+	for _, h := range slices.Clone(homes) {
+		h.abandon()
+		s.remove(h)
+		s.requestReview(keyOf(h.id))
+	}
+}
+
+// giveUp kills the processes that use the files id, and deletes their home and cache. If an administrator has copied
+// them to another node, it renames them instead, because that copy can be incomplete. s.disk must be held.
 func (s *Store) giveUp(id record.FilesID, m marker, moved bool) error {
 	users := slices.Clone(s.open[keyOf(id)])
 	if id.Shared() {
@@ -302,11 +329,7 @@ func (s *Store) giveUp(id record.FilesID, m marker, moved bool) error {
 			}
 		}
 	}
-	for _, h := range users {
-		h.abandon()
-		s.remove(h)
-		s.requestReview(keyOf(h.id))
-	}
+	s.abandonAll(users)
 
 	home := s.path(id)
 	original := home + movedSuffix
@@ -327,7 +350,7 @@ func (s *Store) giveUp(id record.FilesID, m marker, moved bool) error {
 	if err := s.moveToTrash(home+cacheSuffix, home+readySuffix); err != nil {
 		return err
 	}
-	// An erasure must still find the copy.
+	// A discard must still find the copy.
 	m.User = id.User
 	m.Holder = id.Holder
 	m.Paths = nil
@@ -359,7 +382,7 @@ func (s *Store) announce(ctx context.Context, id record.FilesID) (unused *record
 	}
 	home := s.path(id)
 	m, err := readMarker(home)
-	if err != nil || m.Version == 0 {
+	if err != nil || m.Version == 0 || !m.Incoming.Transfer.IsZero() {
 		return nil, err
 	}
 	found := record.Files{ID: id, Node: s.c.Self, Home: hasFiles(home), FirstUsed: m.FirstUsed}

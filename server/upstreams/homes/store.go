@@ -3,6 +3,7 @@ package homes
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes/hometar"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 )
 
@@ -38,6 +40,12 @@ type Config struct {
 
 	// DiskIsScarce, if not nil, reports whether idle caches must make room.
 	DiskIsScarce func() bool
+
+	// HasRoom, if not nil, reports whether Dir has room for the copy of a home.
+	HasRoom func(bytes, files int64) bool
+
+	// OpenArchive, if not nil, returns the stream of f.Archive, for hometar.Extract.
+	OpenArchive func(ctx context.Context, f record.Files) (io.ReadCloser, error)
 }
 
 // A Store manages the files of stdio servers on one node. It is safe for concurrent use.
@@ -62,6 +70,10 @@ type Store struct {
 	scanAll    bool                  // Run reviews all files next
 	installing map[string]bool       // the upstreams whose launchers fill a package cache
 	locked     map[key]chan struct{} // see lockOwner; a channel is closed when its lock is released
+	transfers  map[key]*runningTransfer
+	reserved   hometar.Size // see reserveRoom
+
+	stagingCleared sync.Once
 }
 
 type key struct{ alias, owner string }
@@ -95,7 +107,7 @@ func (s *Store) lockOwner(id record.FilesID) (unlock func()) {
 	}
 }
 
-// New returns a Store, and registers its peer call. command returns this node's command for an upstream. leaving
+// New returns a Store, and registers its peer calls. command returns this node's command for an upstream. leaving
 // reports whether this node starts no processes, because it is about to stop.
 func New(node Node, command func(context.Context, *record.Upstream) (process.Command, bool), leaving func() bool, c Config) *Store {
 	s := &Store{
@@ -113,10 +125,15 @@ func New(node Node, command func(context.Context, *record.Upstream) (process.Com
 		scanAll:    true,
 		installing: make(map[string]bool),
 		locked:     make(map[key]chan struct{}),
+		transfers:  make(map[key]*runningTransfer),
 
 		changedAfter: changedAfter,
 	}
 	node.Handle(opQuery.ServedBy(func(ctx context.Context, _ peer.From, q Query) (Report, error) { return s.report(ctx, q) }))
+	node.Handle(opMove.ServedBy(func(ctx context.Context, _ peer.From, t Transfer) (Transferred, error) { return s.send(ctx, t) }))
+	node.Handle(opRestore.ServedBy(func(ctx context.Context, _ peer.From, t Transfer) (Transferred, error) { return s.restore(ctx, t) }))
+	node.Handle(opReceive.ServedBy(s.serveReceive))
+	node.Handle(opReadChunk.ServedBy(s.readChunk))
 	node.Watch(s.watch)
 	return s
 }
@@ -131,7 +148,7 @@ func (s *Store) watch(changes []fsm.Change) {
 		case fsm.ChangedAll:
 			s.invalidateAll()
 			s.requestScan()
-		case fsm.ChangedErasure, fsm.ChangedUpstream:
+		case fsm.ChangedUpstream:
 			s.requestScan()
 		}
 	}
@@ -203,7 +220,15 @@ func (s *Store) NodeOf(alias, slot string) string {
 // propose commits c, which changes the files id, and waits until this node has applied it. It returns the index of
 // the commit.
 func (s *Store) propose(ctx context.Context, id record.FilesID, c fsm.Command) (index uint64, err error) {
-	receipt, err := s.node.Propose(ctx, raftnode.Request{Actor: record.Principal{Issuer: record.NodeIssuer, Subject: s.c.Self}, Command: c})
+	return s.submit(ctx, id, raftnode.Request{Command: c})
+}
+
+// submit is like propose for a request, whose default actor is this node.
+func (s *Store) submit(ctx context.Context, id record.FilesID, r raftnode.Request) (index uint64, err error) {
+	if r.Actor == (record.Principal{}) {
+		r.Actor = record.Principal{Issuer: record.NodeIssuer, Subject: s.c.Self}
+	}
+	receipt, err := s.node.Propose(ctx, r)
 	if err != nil {
 		return 0, err
 	}

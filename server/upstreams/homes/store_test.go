@@ -199,7 +199,7 @@ func TestNodeAnnouncesFilesAfterARestore(t *testing.T) {
 	w.wantNode(ann, "n2")
 }
 
-func TestMoveRetainsTheOriginalUntilAnErasure(t *testing.T) {
+func TestACopyByHandRetainsTheOriginalUntilADiscard(t *testing.T) {
 	w := newWorld(t)
 	h := w.save(w.n1, ann)
 	moving := &record.Files{ID: ann, Node: "n1", Home: true}
@@ -217,9 +217,15 @@ func TestMoveRetainsTheOriginalUntilAnErasure(t *testing.T) {
 	}
 	w.commit(&fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf(record.UserOf(ann.User).String())}})
 	w.check(errors.Join(w.n1.scan(t.Context()), w.n2.scan(t.Context())))
+	w.wantNode(ann, "n2")
+	if !hasFiles(w.n2.path(ann)) {
+		t.Error("an erasure has deleted the home")
+	}
+	w.commit(&fsm.MoveFiles{ID: ann, From: "n2", Others: []string{"n1"}})
+	w.check(errors.Join(w.n1.scan(t.Context()), w.n2.scan(t.Context())))
 	w.wantNode(ann, "")
 	if hasFiles(w.n1.c.Dir) || hasFiles(w.n2.c.Dir) {
-		t.Error("the erased user has files")
+		t.Error("a copy of the discarded home remains")
 	}
 	w.save(w.n2, ann)
 	w.check(w.n2.scan(t.Context()))

@@ -144,3 +144,15 @@ func (r *Runner) DiskIsScarce() bool {
 	space, ok := r.disk.disk.read(r.disk.dir)
 	return ok && space.scarce()
 }
+
+// HasRoom reports whether the file system of the sandbox directory stays above its warning level with the given number
+// of further bytes and files. It returns false if the free space is unknown.
+func (r *Runner) HasRoom(bytes, files int64) bool {
+	const blockBytes = 4096
+	if r.disk.disk.Levels == nil {
+		return true
+	}
+	space, ok := r.disk.disk.read(r.disk.dir)
+	needed := space.cost(diskSize{bytes: bytes + files*blockBytes, files: files})
+	return ok && space.free-needed > space.warning
+}

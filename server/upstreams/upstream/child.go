@@ -159,7 +159,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if ctx.Err() == nil { // a retired upstream must not reset the backoff of its successor
 		sl.SetOwner(up)
 	}
-	if sl.Prepare(ctx) != nil {
+	if sl.Prepare(ctx) != nil || up.awaitsTransfer(k) {
 		return nil, nil, errNotHeld(sl.Name)
 	}
 	command, ok := up.runnable()

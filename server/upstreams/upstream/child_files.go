@@ -29,6 +29,12 @@ func (up *upstream) filesNode(slot string) string {
 	return up.ups.hosting.files.NodeOf(up.rec.Alias, slot)
 }
 
+// awaitsTransfer reports whether the process for k cannot start yet, because its home is being moved or restored.
+func (up *upstream) awaitsTransfer(k sessionKey) bool {
+	files := up.ups.hosting.files
+	return up.keepsFiles() && files != nil && files.Transferring(up.rec.Alias, k.childSlot())
+}
+
 // isMisplaced reports whether the process in slot has files on another node.
 func (up *upstream) isMisplaced(slot string) bool {
 	node := up.filesNode(slot)
@@ -61,11 +67,7 @@ func (up *upstream) followFiles(home *homes.Home, c *stdio.Child) {
 	if home == nil {
 		return
 	}
-	home.Started(func() {
-		c.MarkStopping()
-		c.Proc.Kill("its files were moved or deleted")
-		<-c.Proc.Done()
-	})
+	home.Started(homeProcess{c})
 	up.ups.spawn(func() {
 		up.checkFilesUntilExit(home, c)
 		ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)

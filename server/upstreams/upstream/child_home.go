@@ -24,3 +24,14 @@ func (up *upstream) openHome(ctx context.Context, k sessionKey, c *Caller, sl *s
 	home, err := files.Open(ctx, &up.rec, k.childSlot(), owner, command)
 	return home, up.homeError(k, sl, err)
 }
+
+// homeProcess implements homes.Process.
+type homeProcess struct{ child *stdio.Child }
+
+func (p homeProcess) Kill() {
+	p.child.MarkStopping()
+	p.child.Proc.Kill("its files were moved or deleted")
+	<-p.child.Proc.Done()
+}
+
+func (p homeProcess) Drain() { p.child.Drain() }

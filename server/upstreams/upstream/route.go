@@ -86,8 +86,9 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 			trace.Of(ctx).Event("did not get to the server, and is tried again", trace.ErrorType, fault.Of(err).String())
 		}
 		last = err
-		if fault.Of(err) == fault.Fenced && time.Since(tried) > routeRetryDelay {
-			until = time.Now().Add(up.failoverTimeout()) // the time was spent waiting for a process that has only now left
+		justLeft := time.Since(tried) > routeRetryDelay // the time was spent waiting for a process that has only now left
+		if fault.Of(err) == fault.Fenced && (justLeft || up.awaitsTransfer(k)) {
+			until = time.Now().Add(up.failoverTimeout())
 		}
 		if time.Until(until) < routeRetryDelay || wait.Sleep(ctx, routeRetryDelay) != nil {
 			return none, up.routingError(ctx, k, err, last)
