@@ -29,7 +29,6 @@ type Trial struct {
 
 	Nodes  []string // the first of these that is able to runs the trial; each request must list them in the same order
 	Others []string // these install the package afterward, so that no call waits for them after the commit
-	Needed []string // those of Others that have users' files, which no other node can serve
 }
 
 func (t *Trial) request() trialRequest {
@@ -55,7 +54,7 @@ func (t *Trials) Await(ctx context.Context, until time.Time, trials []Trial) (lo
 		all := supervise.Map(trials, func(trial Trial) status { return t.poll(ctx, &trial) })
 		for i, s := range all {
 			began = began || s.began
-			if s.err != nil && fault.As(s.err).Details[adminapi.DetailTrial] == "" {
+			if s.err != nil && !isRunning(s.err) {
 				return nil, began, withRotationHint(&trials[i], s.err)
 			}
 			running = cmp.Or(running, s.err)
@@ -109,29 +108,80 @@ func (t *Trials) poll(ctx context.Context, trial *Trial) status {
 		WithHint("nothing was changed; correct that on a node, and try again")}
 }
 
-// installOnOthers follows a trial that has passed on node. It ignores the failure of a node that is not needed,
-// because the list of problems has it after the commit.
+// An installResult is the response of one node to a request for an installation.
+type installResult struct {
+	trialResponse
+	err     error
+	silence time.Duration // for how long the node has not responded
+}
+
+// installOnOthers follows a trial that has passed on node. It ignores the failure and the silence of a node without
+// files, because the list of problems has those after the commit.
 func (t *Trials) installOnOthers(ctx context.Context, trial *Trial, node string, lock []byte) status {
 	s := status{lock: lock, passed: map[string]trialRequest{node: trial.request()}}
+	if len(trial.Others) == 0 {
+		return s
+	}
 	q := trialRequest{Upstream: trial.Upstream, Lock: lock, InstallOnly: true}
 	others := slices.DeleteFunc(slices.Clone(trial.Others), func(other string) bool { return other == node })
-	for i, response := range supervise.Map(others, func(other string) *trialResponse {
-		if response, err := t.ask(ctx, other, q); err == nil {
-			return &response
-		}
-		return nil
-	}) {
+	results := supervise.Map(others, func(other string) installResult {
+		response, err := t.ask(ctx, other, q)
+		responded := err == nil || fault.Of(err) == fault.Unsupported
+		return installResult{trialResponse: response, err: err, silence: t.silences.record(other, responded)}
+	})
+	for i, result := range results {
 		switch {
-		case response == nil:
-		case response.Failure != nil && slices.Contains(trial.Needed, others[i]):
-			return status{err: errFailed(trial.Upstream.Alias, others[i]+", which has files of the upstream", response.Failure)}
-		case response.Passed || response.Failure != nil:
+		case result.err != nil:
+		case result.Passed || result.Failure != nil:
 			s.passed[others[i]] = q
 		default:
-			s.err = errRunning(trial.Upstream.Alias, others[i], response.Progress)
+			s.err = errRunning(trial.Upstream.Alias, others[i], result.Progress)
+		}
+	}
+
+	needed, err := t.neededNodes(ctx, &trial.Upstream, lock)
+	if err != nil {
+		return status{err: err}
+	}
+	for _, n := range needed {
+		if n.name == node {
+			continue
+		}
+		result := installResult{err: fault.New(fault.Unsupported, "it cannot run the command %q", trial.Upstream.Command)}
+		if i := slices.Index(others, n.name); i >= 0 {
+			result = results[i]
+		}
+		err := result.check(trial.Upstream.Alias, n)
+		if isRunning(err) {
+			s.err = err
+		} else if err != nil {
+			t.forget(ctx, s) // the next request must try again
+			return status{err: err}
 		}
 	}
 	return s
+}
+
+// check returns an error if the result of a node with files must delay or prevent the change.
+func (r *installResult) check(alias string, n neededNode) error {
+	switch {
+	case r.Failure != nil:
+		return errFailed(alias, n.name+", which has files of the upstream", r.Failure)
+	case r.err == nil:
+		return nil
+	case fault.Of(r.err) == fault.Unsupported:
+		return errNeeded(alias, n.name, "rejects the package: "+fault.As(r.err).Message, "correct that on the node")
+	case n.unaffected:
+		return nil
+	case r.silence < maxSilence:
+		return errRunning(alias, n.name, "waiting for a response, because the node has users' files")
+	}
+	return errNeeded(alias, n.name, "does not respond", "start that node")
+}
+
+// isRunning reports whether err is a result of errRunning.
+func isRunning(err error) bool {
+	return err != nil && fault.As(err).Details[adminapi.DetailTrial] != ""
 }
 
 func errFailed(alias, node string, f *failure) error {

@@ -10,10 +10,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/raftnode/peerop"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
@@ -65,6 +67,7 @@ func (q trialRequest) key() string {
 // A Node is the part of a raftnode.Node that trials use.
 type Node interface {
 	peer.Caller
+	Read(ctx context.Context, o raftnode.ReadOptions) (*fsm.View, raftnode.ReadInfo, error)
 	Handle(op uint16, h peer.Handler)
 }
 
@@ -82,6 +85,7 @@ type Trials struct {
 
 	queue            chan *trial
 	installs, starts chan struct{} // semaphores
+	silences         silences
 
 	mu    sync.Mutex
 	known map[string]*trial // by trialRequest.key

@@ -29,6 +29,13 @@ func (t *term) boundMember(view *fsm.View, alias, node string, need record.Requi
 		return m, err
 	case err != nil || node == avoid || !t.lives(m):
 		return m, fault.New(fault.Unavailable, "node %s is unavailable", node).After(time.Second)
+	case lacksOnlyPackage(&m, need):
+		problem := m.InstallProblem(need.Installation)
+		if problem == record.Installing {
+			return m, fault.New(fault.Unavailable, "node %s is still installing the package", node).After(time.Second)
+		}
+		return m, fault.New(fault.Unsupported, "upstream %q: its files are on node %s, which cannot install its package", alias, node).
+			WithHint("the node tries again by itself; for the reason, an administrator can run: mcpraft upstreams show %s", alias)
 	case !need.MetBy(&m):
 		problem := fault.New(fault.Unsupported, "upstream %q: its files are on node %s, which cannot run the command %q", alias, node, need.Command)
 		if sandbox, _ := m.Sandbox(need.Command); sandbox.FellBack() && need.Sandbox == record.SandboxUnlessWaived {
@@ -37,6 +44,13 @@ func (t *term) boundMember(view *fsm.View, alias, node string, need record.Requi
 		return m, problem.WithHint("to see why, run: mcpraft doctor")
 	}
 	return m, nil
+}
+
+// lacksOnlyPackage reports whether m would meet need if it had the installation.
+func lacksOnlyPackage(m *record.Member, need record.Requirement) bool {
+	runner := need
+	runner.Installation = ""
+	return runner.MetBy(m) && !need.MetBy(m)
 }
 
 // Leaving reports whether this node accepts no claims, after Leave or Pause.

@@ -199,13 +199,6 @@ func placeTrial(view *fsm.View, trial *packages.Trial, old *record.Upstream) err
 	}
 	if u.Package != nil && old.Alias != "" {
 		trial.Others = trial.Nodes
-		for files, err := range view.AllFiles(0, u.Alias, "") {
-			if err != nil {
-				return err
-			} else if !slices.Contains(trial.Needed, files.Node) {
-				trial.Needed = append(trial.Needed, files.Node)
-			}
-		}
 	}
 	files, err := operation.Optional(view.Files(0, u.Alias, record.SharedFiles))
 	if trial.Exclusive = len(files.Paths) > 0 && slices.Contains(trial.Nodes, files.Node); trial.Exclusive {
