@@ -28,9 +28,11 @@ func TestEveryCommandOnAUserNamesTheProcessesAndHomes(t *testing.T) {
 		home    = `"homes":[{"upstream":"notes","node":"n7","discard":"mcpraft upstreams files --user 'corp#u3' --discard"}]`
 	)
 	expect("GET /v1/users/profile?user=bob", process, home, `"resources":[{"name":"MCP sessions","count":1}]`)
-	expect("POST /v1/audit/erase\n\n"+`{"user":"bob@example.org","dry_run":true}`, `"homes":"notes on n7"`, "MCP sessions (1)")
+	expect("POST /v1/audit/erase\n\n"+`{"user":"bob@example.org","dry_run":true}`, "has files at notes")
+	expect("POST /v1/audit/erase\n\n"+`{"user":"bob@example.org"}`, "has files at notes", "mcpraft upstreams files --user 'corp#u3' --discard")
 	expect("GET /v1/users/profile?user=bob", "Bob Ünal")
 	expect("POST /v1/users/offboard\n\n"+`{"user":"bob@example.org"}`, process, home, `"sessions":1`)
 	expect("GET /v1/users/profile?user=bob", home, "!MCP sessions")
-	expect("POST /v1/audit/erase\n\n"+`{"user":"bob@example.org"}`, `"homes":"notes on n7"`)
+	expect("POST /v1/upstreams/notes/files\n\n"+`{"user":"corp#u3","discard":true}`, `"count":1`)
+	expect("POST /v1/audit/erase\n\n"+`{"user":"bob@example.org"}`, `"changes"`, "!has files")
 }

@@ -99,7 +99,6 @@ var resources = []resource{
 		find:     (*holdings).findHomes,
 		show:     (*holdings).showHomes,
 		retained: "no backup has them, so only an administrator discards them",
-		erased:   true,
 	},
 	{
 		name:     "task and once results",

@@ -280,8 +280,8 @@ erases its events and copies within a minute, or when it is available again. Has
 mcpraft audit verify still detects other alterations and counts the erased events. A new audit event
 records the erasure and who requested it. Events already delivered to sinks are not erased.
 
-The erasure also clears the user's stored name, email address and groups, and deletes the user's
-homes at stdio servers. It retains the ID and all blocks.`,
+The erasure also clears the user's stored name, email address and groups. It retains the ID and
+all blocks. It fails while the user has files at a stdio server, and names the command that discards them.`,
 		Example: `  mcpraft audit erase --user alice@example.org`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -290,7 +290,7 @@ homes at stdio servers. It retains the ID and all blocks.`,
 			}
 			if !yes && !cli.IsTerminal(a.Stdin) {
 				return fault.New(fault.Invalid, "cannot permanently erase the audit events of %s without confirmation: standard input is not a terminal", user).
-					WithHint("add --yes to confirm, which also deletes the user's homes; to review both first, run mcpraft audit export --user %s and mcpraft upstreams files --user %[1]s", shell.Quote(user))
+					WithHint("add --yes to confirm; to review the events first, run: mcpraft audit export --user %s", shell.Quote(user))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				if !yes {
@@ -311,24 +311,16 @@ homes at stdio servers. It retains the ID and all blocks.`,
 	return cmd
 }
 
-// confirmErasure asks for a confirmation that names the homes that the erasure would delete.
+// confirmErasure asks for a confirmation, unless the node would reject the erasure.
 func confirmErasure(ctx context.Context, a *cli.App, c *adminapi.Client, user string) error {
-	preview, err := c.EraseAudit(ctx, &adminapi.EraseAuditSpec{User: subjectOf(user), DryRun: true})
-	if err != nil {
+	if _, err := c.EraseAudit(ctx, &adminapi.EraseAuditSpec{User: subjectOf(user), DryRun: true}); err != nil {
 		return err
 	}
-	what := "permanently erase the events of " + user + " from the audit log"
-	if preview.Homes != "" {
-		what += ", and delete the user's homes (" + preview.Homes + ")"
-	}
-	return a.Confirm(what, user, false)
+	return a.Confirm("permanently erase the events of "+user+" from the audit log", user, false)
 }
 
 func showErased(p *cli.Page, user string, erased *adminapi.ErasedAudit) {
 	p.Line("erased %d configuration change events; each node erases the other events of %s within a minute", erased.Changes, user)
-	if erased.Homes != "" {
-		p.Line("the nodes delete the user's homes: %s", erased.Homes)
-	}
 	if erased.Rules != "" {
 		p.Line("these rules still contain the user's address: %s", erased.Rules)
 	}
