@@ -43,13 +43,6 @@ func (v *View) AllFiles(scope record.Scope, alias, behind string) iter.Seq2[reco
 	return viewRecords[record.Files](v, lower, upper)
 }
 
-// ErasedAt returns when a user was last erased. It returns 0 if that has not happened, or cannot be read.
-func (v *View) ErasedAt(scope record.Scope, user record.Principal) record.LogTime {
-	var e record.Erasure
-	_, _ = v.read(erasureKey(scope, erasureOf(user)), &e) // the next scan reads it again
-	return e.At
-}
-
 func (t *tx) files(id record.FilesID) record.Files {
 	if f := files.get(t, filesKey(t.scope, id.Alias, id.Owner())); f != nil {
 		return *f
@@ -232,6 +225,9 @@ func (t *tx) checkFiles(old, next *record.Upstream) Outcome {
 	case next == nil:
 	case next.Files != record.FilesKeep:
 		action, strandsPaths = "stop keeping the files of", next.Files == "" || next.MovesOnFailure()
+	case next.NodeHome && !old.NodeHome:
+		action = "replace the homes of"
+		strandsPaths = false
 	case next.SessionMode != old.SessionMode && !(next.SharesProcess() && old.SharesProcess()):
 		action, strandsPaths = "change the isolation of", false
 	default:
@@ -243,6 +239,18 @@ func (t *tx) checkFiles(old, next *record.Upstream) Outcome {
 			"to give them up, disable the upstream and run: mcpraft upstreams files %[3]s --discard", action, quote(old.Alias), old.Alias)
 	}
 	return accept()
+}
+
+// bindEarlierFiles binds an upstream to the node that has its data, unless it is bound.
+func (t *tx) bindEarlierFiles(alias, node string) {
+	f := t.files(record.FilesID{Alias: alias})
+	if f.Node != "" {
+		return
+	}
+	f.Node = node
+	f.Since = t.now
+	f.Written = true
+	t.saveFiles("", &f)
 }
 
 // unbindPaths drops the binding of an upstream that is removed, or that no longer keeps files.

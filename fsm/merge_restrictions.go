@@ -81,6 +81,11 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		own.Recovery = later.Recovery
 		restrict("keeps its files", lifted)
 	}
+	if own.NodeHome != later.NodeHome && own.Files != "" && later.Files != "" {
+		lifted := *own
+		own.NodeHome = later.NodeHome // the nodes have the latest files there
+		restrict("stays in its latest home", lifted)
+	}
 	separates := ranksHigher(sessionModeOf(later), sessionModeOf(own), record.ModeShared, record.ModePerPrincipal, record.ModePerSession, record.ModePerCall)
 	if separates && own.Transport == later.Transport {
 		lifted := *own

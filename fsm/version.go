@@ -27,6 +27,7 @@ var VersionGates = []VersionGate{
 	{LastingReviewsSince, "a review that outlasts its upstream", hasLastingReview},
 	{SandboxWaiversSince, "an upstream that needs a sandbox unless its command waives it", needsSandboxWaiver},
 	{HomeArchivesSince, "the archive or the transfer of a home", namesArchiveOrTransfer},
+	{NodeHomesSince, "an upstream that keeps its earlier files", keepsEarlierFiles},
 }
 
 func isSinglePlan(p *Proposal) bool {

@@ -37,7 +37,15 @@ func (u *Upstream) ListsOnDemand() bool {
 	return u.Transport == TransportStdio && !u.SharesProcess() && u.Pin != PinChanges && u.Pin != PinEverything
 }
 
+// HasUntrackedFiles reports whether u is a stdio upstream from before the setting Files.
+func (u *Upstream) HasUntrackedFiles() bool { return u.Transport == TransportStdio && u.Files == "" }
+
+// UsesNodeHome reports whether the processes of u get the home of the node or of their command, instead of a
+// private home.
+func (u *Upstream) UsesNodeHome() bool { return u.NodeHome || u.HasUntrackedFiles() }
+
 func (u *Upstream) validateFiles(p *problems) {
+	p.requires("home", u.NodeHome, u.Files != "", "transport stdio and a value for files")
 	switch {
 	case u.Files == "":
 	case u.Files != FilesKeep && u.Files != FilesDiscard:

@@ -221,6 +221,7 @@ func samples() map[string]any {
 			Source: "corp", Name: "com.example/wiki", Version: "1.0.0", Digest: "sha256:00", Variant: "npm:wiki", Inputs: map[string]string{"region": "eu"},
 		}},
 		"upstream-withhold": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", WithholdIncompatible: true},
+		"upstream-home":     &Upstream{Alias: "notes", Transport: TransportStdio, Command: "notes", Files: FilesKeep, NodeHome: true},
 		"upstream-files":    &Upstream{Alias: "notes", Transport: TransportStdio, Command: "notes", Files: FilesKeep},
 		"files-archived": &Files{
 			ID: FilesID{Alias: "notes"}, Node: "n1", Former: []FormerFiles{{Node: "n2", At: 4, Retained: true}}, Created: 3, Discarded: 2, Recovered: true,
@@ -396,6 +397,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if files := field.Name == "Files"; files || name == "upstream-files" {
 				skip = (name == "upstream-files") != files
+			}
+			if home := field.Name == "NodeHome"; home || name == "upstream-home" {
+				skip = (name == "upstream-home") != home
 			}
 			if sealed := field.Name == "SealedURLs"; sealed || name == "upstream-sealed" {
 				skip = (name == "upstream-sealed") != sealed

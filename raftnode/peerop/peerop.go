@@ -60,6 +60,7 @@ var (
 	UpstreamIdle      = row(303, shared)
 	UpstreamFollow    = row(433, forwarded)
 	UpstreamFiles     = row(434, shared)
+	UpstreamHome      = row(439, shared)
 
 	HomeMove    = row(440, transfers)
 	HomeReceive = row(441, transfers)

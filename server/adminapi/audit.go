@@ -264,7 +264,6 @@ type ErasedAudit struct {
 	Rules   string `json:"rules,omitempty"` // lists the rules that still contain an address of the user
 
 	DryRun    bool   `json:"dry_run,omitzero"`
-	Homes     string `json:"homes,omitempty"`     // lists the user's homes, which the nodes delete, as UPSTREAM on NODE
 	Remaining string `json:"remaining,omitempty"` // lists what the user still holds
 }
 

@@ -888,7 +888,7 @@ var definitions = []definition{
 	// The hashes of the events remain, so the log can still be verified. Configuration change events are
 	// erased before the response is sent. Each node erases its other events shortly afterward, and an
 	// unavailable node does so when it returns. Events already delivered to sinks are not erased. Neither
-	// are events that other users caused and that name this user. The nodes also delete the user's homes.
+	// are events that other users caused and that name this user. The request fails while the user has files at a stdio server.
 	{
 		Operation: Operation{OpEraseAudit, "audit.erase", http.MethodPost, "/v1/audit/erase", true},
 		tag:       "audit",

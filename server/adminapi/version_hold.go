@@ -27,6 +27,7 @@ var waitingChanges = []string{
 	"a tool review outlasts --pin off and the removal of its server, and a rejected tool waits after any change",
 	"new tools of servers that run in their clients are held",
 	"a new stdio server no longer gets require_sandbox: shield in place of its command's default",
+	"an older stdio server can keep its home with --home node",
 	"dates are right after the clocks were corrected",
 }
 

@@ -53,6 +53,7 @@ var fieldChanges = []fieldChange{
 	{"SessionMode", `"session_mode":"shared"`, `"session_mode":"per_principal"`},
 	{"RequireSandbox", asStdio, `"require_sandbox":"strict"`},
 	{"Files", asStdio + `,"files":"discard"`, `"files":"keep"`},
+	{"NodeHome", asStdio + `,"files":"discard"`, `"home":"node"`},
 	{"ForwardHeaders", `"forward_headers":["X-A","X-B"]`, `"forward_headers":["X-A"]`},
 	{"Pin", ``, `"pin":"changes"`},
 	{"Cache", `"cache":[{"what":"resource","name":"*","ttl":"1m","public":true}]`, `"cache":[{"what":"resource","name":"*","ttl":"1m","public":false}]`},

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -56,6 +55,7 @@ type Home struct {
 // Open prepares c for the process of owner in a slot of u, and binds the upstream if c requires that. It returns nil
 // if no directory outlasts the process. Open counts as a Begin, so call End when the process has started.
 func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner record.FilesID, c *process.Command) (*Home, error) {
+	s.nameNodeHome(c, u)
 	places := Prepare(c, u)
 	private := c.Sandbox.Private
 	h := &Home{
@@ -84,7 +84,7 @@ func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner
 	if lasting {
 		h.cache = s.path(owner) + cacheSuffix
 	}
-	if u.Files == "" && !private.ReplaceHome {
+	if u.UsesNodeHome() && private != nil && !private.ReplaceHome {
 		h.nodeCache = nodeCache(c)
 	}
 	if err := h.planPaths(ctx, u); err != nil {
@@ -163,7 +163,7 @@ func (h *Home) register(ctx context.Context, u *record.Upstream, c *process.Comm
 	if path := s.missing(s.Shared(u.Alias), c); path != "" {
 		return s.missingError(h.found.ID, path)
 	}
-	if err := h.create(ctx, u); err != nil {
+	if err := h.create(ctx); err != nil {
 		return err
 	}
 	if h.cache != "" {
@@ -194,7 +194,7 @@ func (h *Home) reachesFiles() bool {
 }
 
 // create creates the home, and the marker of the home and the cache, unless they exist.
-func (h *Home) create(ctx context.Context, u *record.Upstream) error {
+func (h *Home) create(ctx context.Context) error {
 	if h.cache == "" {
 		return nil
 	}
@@ -217,8 +217,8 @@ func (h *Home) create(ctx context.Context, u *record.Upstream) error {
 			h.cache = ""
 			return nil
 		}
-		return fault.New(fault.Unavailable, "upstream %q: the files on node %s belong to an earlier holder of this user's ID", u.Alias, h.store.c.Self).
-			WithHint("an administrator can run: mcpraft upstreams files %s --user USER, with --discard, or with --to %s to pass them on", u.Alias, h.store.c.Self)
+		return fault.New(fault.Unavailable, "upstream %q: the files on node %s belong to an earlier holder of this user's ID", h.id.Alias, h.store.c.Self).
+			WithHint("an administrator can run: mcpraft upstreams files %s --user USER, with --discard, or with --to %s to pass them on", h.id.Alias, h.store.c.Self)
 	}
 	if inherited {
 		if err := h.store.moveToTrash(h.cache); err != nil {
@@ -240,9 +240,6 @@ func (h *Home) create(ctx context.Context, u *record.Upstream) error {
 		return nil
 	}
 	h.firstUsed = m.FirstUsed
-	if h.isHome && h.id.Shared() && !exists(h.dir) && !usesCommandHome(view, u.Command) {
-		_ = os.Rename(filepath.Join(h.store.c.Dir, "home", u.Command), h.dir) // its home before it kept files, if any
-	}
 	return durable.MkdirAll(durable.OS, h.dir, 0o700)
 }
 
@@ -254,16 +251,6 @@ func (h *Home) isInherited(view *fsm.View, m *marker) (bool, error) {
 	}
 	since, err := view.HeldSince(0, h.id.User)
 	return m.Created < since, err
-}
-
-// usesCommandHome reports whether any upstream can still run in the home that belongs to a command.
-func usesCommandHome(view *fsm.View, command string) bool {
-	for u, err := range view.Upstreams(0, "") {
-		if err != nil || u.Command == command && u.Files == "" {
-			return true
-		}
-	}
-	return false
 }
 
 // A Process runs in a home.

@@ -55,6 +55,9 @@ func namedPaths(c *process.Command, keepsHome bool) (list []*namedPath) {
 	if c.SharedDisk {
 		return nil
 	}
+	if filepath.IsAbs(c.NodeHome) && c.NodeHome != "/" { // the sandbox allows it, also among the node's files
+		list = append(list, &namedPath{path: filepath.Clean(c.NodeHome), common: true})
+	}
 	for _, text := range c.Args {
 		for _, path := range pathsIn(text) {
 			add(namedPath{path: path, argument: true})

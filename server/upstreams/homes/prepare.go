@@ -19,7 +19,7 @@ type Places struct {
 // to match, and returns the places that bind. The private directories are temporary until Store.Open names lasting
 // ones. As in a package, ${HOME} refers to the home.
 func Prepare(c *process.Command, u *record.Upstream) Places {
-	if u.Files != "" && c.Template == nil {
+	if !u.UsesNodeHome() && c.Template == nil {
 		c.Args = markHome(c.Args)
 		c.Env = markHome(c.Env)
 	}
@@ -31,11 +31,11 @@ func Prepare(c *process.Command, u *record.Upstream) Places {
 	// usesNodeHome is set for a program that expects to run as it would from a shell on the node.
 	var usesNodeHome bool
 	switch {
-	case u.Files == "" && policy.Level == confine.Strict:
+	case u.UsesNodeHome() && policy.Level == confine.Strict:
 		if isolated { // users must not share the command's home
 			policy.Private = &confine.PrivateDirs{ReplaceHome: true}
 		}
-	case u.Files == "" || !confined:
+	case u.UsesNodeHome() || !confined:
 		usesNodeHome = true
 		if isolated && policy.Level != "" && !c.SharedDisk {
 			policy.Private = new(confine.PrivateDirs)

@@ -127,6 +127,7 @@ func (s *Store) upstream(ctx context.Context, alias string) (u record.Upstream, 
 	defer view.Close()
 	if u, err = view.Upstream(0, alias); err == nil {
 		c, _ = s.command(ctx, &u)
+		s.nameNodeHome(&c, &u)
 	}
 	return u, c
 }

@@ -134,6 +134,7 @@ func New(node Node, command func(context.Context, *record.Upstream) (process.Com
 	node.Handle(opRestore.ServedBy(func(ctx context.Context, _ peer.From, t Transfer) (Transferred, error) { return s.restore(ctx, t) }))
 	node.Handle(opReceive.ServedBy(s.serveReceive))
 	node.Handle(opReadChunk.ServedBy(s.readChunk))
+	node.Handle(opLocate.ServedBy(func(ctx context.Context, _ peer.From, c Change) (Location, error) { return s.locate(ctx, c), nil }))
 	node.Watch(s.watch)
 	return s
 }

@@ -58,6 +58,10 @@ type Command struct {
 	// SharedDisk is set if all nodes run on one machine, so that a path is the same file for each.
 	SharedDisk bool
 
+	// NodeHome is the home of an upstream that keeps its files outside the private homes, or "". It does not
+	// affect a start.
+	NodeHome string
+
 	Sandbox confine.Policy
 	Hosts   []string // the hosts that a sandbox with a proxy allows; see egress.ParseHosts
 

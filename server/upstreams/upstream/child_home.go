@@ -9,6 +9,11 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
 )
 
+// LocateHome asks a node what a change would do to the home of a stdio upstream.
+func (u *Upstreams) LocateHome(ctx context.Context, node string, change homes.Change) (homes.Location, error) {
+	return u.hosting.files.Locate(ctx, node, change)
+}
+
 // openHome gives command the directories for the process of k, which serves c. It returns nil if none of them
 // outlasts the process.
 func (up *upstream) openHome(ctx context.Context, k sessionKey, c *Caller, sl *stdio.Slot, command *process.Command) (*homes.Home, error) {

@@ -24,7 +24,7 @@ func (noPrograms) Command(*record.Upstream) (process.Command, bool) { return pro
 
 // programName identifies what the upstream starts among the programs on this node.
 func (up *upstream) programName() string {
-	if up.rec.Package != nil || up.rec.Files != "" || !sharesChildren(&up.rec) { // it has its own installation or caches
+	if up.rec.Package != nil || !up.rec.UsesNodeHome() || !sharesChildren(&up.rec) { // it has its own installation or caches
 		return up.rec.Command + "/" + up.rec.Alias
 	}
 	return up.rec.Command

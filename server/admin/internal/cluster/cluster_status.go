@@ -79,6 +79,9 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 	if err := upstreams.AddUnsandboxed(ctx, c, &view); err != nil {
 		return adminapi.ClusterStatus{}, info, err
 	}
+	if err := upstreams.AddUntrackedFiles(ctx, c, &view); err != nil {
+		return adminapi.ClusterStatus{}, info, err
+	}
 	addNodeCertificates(&view, certificates)
 	addNodeProblems(&view, own)
 	h.addUpstreamCertificates(ctx, &view)

@@ -99,6 +99,9 @@ func checkUpstreamDocument(d *objects.Document) error {
 	if u.Transport == record.TransportStdio && u.Credential != "" { // the default, which depends on the stored upstream
 		u.SessionMode = cmp.Or(u.SessionMode, record.ModePerPrincipal)
 	}
+	if u.NodeHome && u.Files == "" { // the operation selects the default
+		u.Files = record.FilesDiscard
+	}
 	if r.Pin != "report" {
 		u.Pin = r.Pin
 	}
@@ -139,6 +142,10 @@ func checkRetainedRestrictions(p *objects.Planner, d *objects.Document) error {
 func (h *Handlers) putUpstreamDocument(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
 	r, u := upstreamRequest(d), objects.RecordOf[record.Upstream](old)
 	r.WriteOptions = old.IfMatch()
+	if p.Reverts != "" && r.Transport == record.TransportStdio && r.Files == "" && !u.HasUntrackedFiles() {
+		r.Home = adminapi.HomeNode // the defaults would give it an empty home
+		p.Warn("upstream %s gets home: node, because its files can no longer be untracked", d.Name)
+	}
 	if old == nil {
 		if err := checkRetainedRestrictions(p, d); err != nil {
 			return err

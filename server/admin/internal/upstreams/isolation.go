@@ -10,12 +10,14 @@ import (
 const filesClientVersion = 8
 
 // isolationDefaults sets the isolation and the files of a stdio upstream, if a request omits them. An upstream that
-// was stored without such a value retains its meaning. old is the zero value for a new upstream.
-func isolationDefaults(c *operation.Call, u, old *record.Upstream) error {
+// was stored without such a value retains its meaning, unless the request has a home. old is the zero value for a
+// new upstream.
+func isolationDefaults(c *operation.Call, home string, u, old *record.Upstream) error {
 	wasStdio := old.Transport == record.TransportStdio
 	if u.Transport != record.TransportStdio {
 		if wasStdio && u.Files == old.Files { // an update repeats the fields that it has read
 			u.Files = ""
+			u.NodeHome = false
 		}
 		return nil
 	}
@@ -31,10 +33,10 @@ func isolationDefaults(c *operation.Call, u, old *record.Upstream) error {
 	}
 	clientLacksFiles := c.Version != 0 && c.Version < filesClientVersion
 	switch {
-	case u.Files == "" && wasStdio && old.Files == "":
+	case u.Files == "" && wasStdio && old.Files == "" && home == "":
 	case u.MovesOnFailure() && (u.Files == "" || u.Files == old.Files):
 		u.Files = record.FilesDiscard
-	case u.Files == "" && wasStdio && clientLacksFiles:
+	case u.Files == "" && wasStdio && clientLacksFiles && home == "":
 		u.Files = old.Files
 	case u.Files == "":
 		u.Files = record.FilesKeep

@@ -25,6 +25,8 @@ type Upstreams interface {
 	Stats() []upstream.Stats
 	// Files queries any node about the files of stdio servers.
 	Files(ctx context.Context, node string, q homes.Query) (homes.Report, error)
+	// LocateHome asks any node what a change would do to the home of a stdio server.
+	LocateHome(ctx context.Context, node string, change homes.Change) (homes.Location, error)
 	// Try runs a connection test.
 	Try(context.Context, upstream.Trial) (upstream.TrialResult, error)
 	// CheckSecret rejects an upstream that cannot use the node secret that it names.

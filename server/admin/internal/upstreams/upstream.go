@@ -52,16 +52,21 @@ func storedUpstream(view *fsm.View, r operation.Request) (any, uint64, error) {
 
 func (h *Handlers) putUpstream(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (none adminapi.Receipt, info adminapi.Info, err error) {
 	put, err := h.checkedUpstream(ctx, c, r)
-	if err == nil && r.IfMatch != 0 { // otherwise an existing upstream is a conflict
-		err = checkMovedCredentials(ctx, c, r.WriteOptions, &put.Upstream)
-	}
-	if err == nil {
-		err = h.sealURLs(ctx, c, &put.Upstream)
-	}
-	if err == nil {
-		err = h.tryProgram(ctx, c, put)
-	}
 	if err != nil {
+		return none, info, err
+	}
+	if r.IfMatch != 0 { // otherwise an existing upstream is a conflict
+		if err := checkMovedCredentials(ctx, c, r.WriteOptions, &put.Upstream); err != nil {
+			return none, info, err
+		}
+	}
+	if err := h.checkHome(ctx, c, r, put); err != nil {
+		return none, info, err
+	}
+	if err := h.sealURLs(ctx, c, &put.Upstream); err != nil {
+		return none, info, err
+	}
+	if err := h.tryProgram(ctx, c, put); err != nil {
 		return none, info, err
 	}
 	return writeUpstream(ctx, c, r.WriteOptions, r, put)
@@ -84,7 +89,7 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 	if err != nil {
 		return none, err
 	}
-	if err := isolationDefaults(c, &u, &old); err != nil {
+	if err := isolationDefaults(c, r.Home, &u, &old); err != nil {
 		return none, err
 	}
 	u.URL, u.FallbackURLs, u.Origin = r.URL, r.FallbackURLs, restoreOrigin(c, r, &old)
@@ -127,6 +132,9 @@ func upstreamRecord(r *adminapi.PutUpstreamRequest) (none record.Upstream, err e
 	}
 	if r.RequireSandbox == record.SandboxUnlessWaived { // only the node sets it
 		return none, fault.InvalidValue("require_sandbox", "%q: must be off, shield or strict", r.RequireSandbox)
+	}
+	if r.Home != "" && r.Home != adminapi.HomePrivate && r.Home != adminapi.HomeNode {
+		return none, fault.InvalidValue("home", "%.40q: must be private or node", r.Home)
 	}
 	u := r.Record(r.Alias)
 	if u.ProtocolVersion, err = pinnedVersion(r); err == nil {

@@ -125,8 +125,11 @@ func (d *privateDirs) home(s *Sandbox, name string) (string, error) {
 	if name == "" {
 		return d.temporary(s)
 	}
-	return createResolved(filepath.Join(d.root, "home", name))
+	return createResolved(CommandHome(d.root, name))
 }
+
+// CommandHome returns the directory below root that a Policy.Home names.
+func CommandHome(root, name string) string { return filepath.Join(root, "home", name) }
 
 // temporary creates a directory that s.Close removes.
 func (d *privateDirs) temporary(s *Sandbox) (string, error) {

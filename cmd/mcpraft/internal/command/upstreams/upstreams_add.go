@@ -225,6 +225,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(
 		[]string{record.TransportHTTP, record.TransportSSE, record.TransportTCP, record.TransportWebSocket, record.TransportStdio, record.TransportClient}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("local-files", cobra.FixedCompletions([]string{record.FilesKeep, record.FilesDiscard}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("home", cobra.FixedCompletions([]string{adminapi.HomePrivate, adminapi.HomeNode}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("balance", cobra.FixedCompletions([]string{record.BalanceURLs, record.BalanceDNS}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("protocol-version", cobra.FixedCompletions(
 		append(cli.Map(mcp.Versions(), func(v mcp.Version) string { return string(v) }), "auto"), cobra.ShellCompDirectiveNoFileComp))
@@ -249,6 +250,8 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.StringVar(&spec.SessionMode, "session-mode", spec.SessionMode, "how upstream sessions are shared: shared, per_principal, per_session or per_call")
 	f.StringVar(&spec.SessionMode, "isolation", spec.SessionMode, "stdio: who has a separate process and home: per_principal (each user, the default), per_session or shared")
 	f.StringVar(&spec.Files, "local-files", spec.Files, "stdio: keep (homes persist, and a process stays on the node with its files, the default) or discard (homes are temporary, and processes always fail over)")
+	f.StringVar(&spec.Home, "home", spec.Home, "stdio: node (an older server stays in the home that it has, which all users share) or private (the default; confirms that it starts without the files there)")
+	f.StringVar(&spec.FilesNode, "files-node", spec.FilesNode, "stdio: `NODE` that already has the files which the server begins to keep (default: the node of its shared process)")
 	duration(&spec.RequestTimeout, "request-timeout", "timeout for each request to the server (default: the node's setting)")
 	f.Var(specSize{&spec.MaxResult}, "max-result", "REST: `SIZE` at which results are truncated, from 1KiB to 16MiB (default 64KiB)")
 	f.Lookup("max-result").DefValue = ""

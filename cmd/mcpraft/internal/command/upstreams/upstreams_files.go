@@ -134,7 +134,13 @@ func moveFiles(ctx context.Context, a *cli.App, c *adminapi.Client, list []admin
 
 // filesFields describes the files of a stdio upstream, and the last move of a process.
 func filesFields(u adminapi.Upstream) [][2]string {
-	parts := []string{cli.FirstNonEmpty(u.Files, "not tracked; to keep them, use --local-files "+record.FilesKeep)}
+	parts := []string{cli.FirstNonEmpty(u.Files, "not tracked; to keep them, run: mcpraft upstreams set "+u.Alias+" --home node")}
+	if u.Files == "" && (u.Recovery == record.RecoverRelocate || u.Recovery == record.RecoverTakeover) {
+		parts[0] += " --recovery restart"
+	}
+	if u.Home == adminapi.HomeNode {
+		parts[0] += ", in the node's home"
+	}
 	for _, on := range u.FileNodes {
 		whose := cli.Plural(int(on.Users), "user")
 		if on.Shared {

@@ -29,7 +29,7 @@ const placeColumns = [
 /** @param {API.Upstream} u */
 function emptyText(u) {
 	if (u.files === 'keep') return 'The first file that a process writes binds its user to that node.';
-	return u.files ? 'This server has temporary homes, and its processes can run on any node.' : 'The gateway does not track the files of this server. To keep them, set Files to keep.';
+	return u.files ? 'This server has temporary homes, and its processes can run on any node.' : 'The gateway does not track the files of this server. To keep them, set Home to node.';
 }
 
 /** Files lists each user's files, or only their nodes for a caller who cannot read users' names. @param {{server: API.Upstream}} props */
