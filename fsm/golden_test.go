@@ -217,6 +217,10 @@ func goldenCommands() []Command {
 		&ClearFiles{ID: record.FilesID{Alias: "notes", User: p}, Former: record.FormerFiles{Node: "n1", At: 5, Moved: true}},
 		&BeginTransfer{ID: record.FilesID{Alias: "notes", User: p}, From: "n1", Transfer: record.HomeTransfer{ID: record.ID{1}, To: "n2", Archive: record.ID{2}}},
 		&EndTransfer{ID: record.FilesID{Alias: "notes", User: p}, Transfer: record.ID{1}, Cancel: true},
+		&RecordHomeArchive{
+			ID: record.FilesID{Alias: "notes", User: p}, Node: "n1", Since: 5, Age: 6,
+			Archive: record.HomeArchive{ID: record.ID{2}, Key: []byte{7}, Bytes: 8, Files: 9, Stored: 10, HomeCreated: 1},
+		},
 		&DiscardCopy{ID: record.FilesID{Alias: "notes", User: p}, Node: "n1"},
 		&SetClockOffsets{Offsets: record.ClockOffsets{{From: 5 << 16, AheadMS: 3, Found: 6 << 16}}},
 		&PutOriginCheck{Check: record.OriginCheck{
@@ -435,6 +439,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/files.txt
 		case *BeginTransfer, *EndTransfer, *DiscardCopy:
 			continue // see scripts/files_transfer.txt
+		case *RecordHomeArchive:
+			continue // see scripts/files_archive.txt
 		case *SetClockOffsets:
 			continue // see TestDatesAreRightAfterClocksAreCorrected in test/cluster
 		case *PutOriginCheck:

@@ -45,6 +45,7 @@ func (s *Server) buildArchive(self record.Principal) {
 		Node:    s.c.Node.Node,
 		Process: s.node.Status().Process,
 		Creator: s.c.Node.Node + " mcpraft " + s.c.Node.Binary,
+		Homes:   s.homeArchiver,
 		Scratch: filepath.Join(s.c.Node.Dir, "spool"),
 	})
 	probeKeys := func(ctx context.Context) bool { return s.keyManager.ProbeKeys(ctx) } // the key manager needs the backups

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/calls/session"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/server/identity/keyring"
+	"github.com/mcpraft/mcpraft/server/operations/homearchive"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalogrelay"
 	"github.com/mcpraft/mcpraft/server/upstreams/credential"
@@ -54,8 +56,10 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		Dir:          g.SandboxDir,
 		DiskIsScarce: func() bool { return s.processes.DiskIsScarce() },
 		HasRoom:      func(bytes, files int64) bool { return s.processes.HasRoom(bytes, files) },
+		OpenArchive:  func(ctx context.Context, f record.Files) (io.ReadCloser, error) { return s.homeArchiver.Open(ctx, f) },
 		Logger:       s.log,
 	})
+	s.homeArchiver = homearchive.New(s.node, s.homes, s.auth.Keys(), homearchive.Config{Self: s.c.Node.Node, Actor: self, Store: s.c.Backup.Store, Logger: s.log})
 	s.placement = placement.New(s.node, s.isOnlyMember, placement.Config{Self: s.c.Node.Node, Process: s.node.Status().Process, Actor: self, Logger: s.log})
 	denied := func(alias string, user record.Principal, h upstream.HostUse) {
 		s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)

@@ -39,6 +39,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/observability/machine"
 	"github.com/mcpraft/mcpraft/server/observability/problems"
 	"github.com/mcpraft/mcpraft/server/observability/usage"
+	"github.com/mcpraft/mcpraft/server/operations/homearchive"
 	"github.com/mcpraft/mcpraft/server/policy/access"
 	"github.com/mcpraft/mcpraft/server/policy/approval"
 	"github.com/mcpraft/mcpraft/server/policy/firewall"
@@ -95,6 +96,7 @@ type dataPlane struct {
 	installer       *packages.Installer
 	placement       *placement.Placement
 	homes           *homes.Store
+	homeArchiver    *homearchive.Archiver
 	leavers         *leavers.Stopper
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams

@@ -161,6 +161,11 @@ type FormerFiles struct {
 	Retained bool `cbor:"4,keyasint,omitempty"`
 }
 
+// ArchiveBinding returns the text to which the key of f.Archive is bound.
+func (f *Files) ArchiveBinding() string {
+	return f.ID.Alias + "/" + f.ID.Owner() + "/" + f.Archive.ID.String()
+}
+
 // FormerOn returns the entry of f.Former for node.
 func (f *Files) FormerOn(node string) (FormerFiles, bool) {
 	if i := slices.IndexFunc(f.Former, func(e FormerFiles) bool { return e.Node == node }); i >= 0 {

@@ -12,4 +12,5 @@ const (
 	PurposeConnection      = "connection"            // Connection.Tokens.Sealed, bound to its key
 	PurposeApproval        = "approval arguments"    // ApprovalArguments.Sealed, bound to the text form of its binding
 	PurposeTask            = "task"                  // Task.State, bound to the text form of its ID; TaskPage.Sealed, bound to TaskID.PageBinding
+	PurposeHomeArchive     = "home archive"          // HomeArchive.Key, bound to Files.ArchiveBinding
 )

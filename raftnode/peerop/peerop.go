@@ -67,6 +67,8 @@ var (
 	HomeChunk   = row(442, transfers)
 	HomeRestore = row(443, transfers)
 
+	HomeArchivePass = row(445, transfers)
+
 	// The log archive.
 	ArchiveEntries = row(304, shared)
 	ArchiveFlush   = row(305, shared)

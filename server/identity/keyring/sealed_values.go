@@ -31,7 +31,8 @@ func (v sealedValue) String() string {
 // isStored reports whether sealedValues visits the values that are sealed for purpose.
 func isStored(purpose string) bool {
 	switch purpose {
-	case record.PurposeCredential, record.PurposeAccessToken, record.PurposeUpstreamURLs, record.PurposeUpstreamSession, record.PurposeConnection, record.PurposeApproval, record.PurposeTask:
+	case record.PurposeCredential, record.PurposeAccessToken, record.PurposeUpstreamURLs, record.PurposeUpstreamSession, record.PurposeConnection,
+		record.PurposeApproval, record.PurposeTask, record.PurposeHomeArchive:
 		return true
 	}
 	return false
@@ -81,6 +82,12 @@ func sealedValues(view *fsm.View, visit func(sealedValue)) error {
 			return err
 		}
 		add(record.PurposeTask, string(p.Task.PageBinding(p.Number)), p.Sealed)
+	}
+	for f, err := range view.AllFiles(0, "", "") {
+		if err != nil {
+			return err
+		}
+		add(record.PurposeHomeArchive, f.ArchiveBinding(), f.Archive.Key)
 	}
 	for s, err := range view.Sessions(0, "") {
 		if err != nil {

@@ -43,6 +43,13 @@ type Config struct {
 	Process record.ID
 	Creator string // human-readable node name and version
 	Scratch string // local directory in which restore drills run
+	Homes   Homes  // nil if backups exclude the homes of stdio servers
+}
+
+// Homes stores the homes of stdio servers next to the backups; *homearchive.Archiver implements the interface.
+type Homes interface {
+	// ArchiveAll archives the homes that have changed, and records the archives in the state.
+	ArchiveAll(ctx context.Context) error
 }
 
 // A Replica is the part of a raftnode.Node that backups use.
@@ -89,6 +96,11 @@ type Progress = func(bytes int64)
 // Run takes a backup that includes every write acknowledged before the call.
 func (b *Backups) Run(ctx context.Context, reason string, told Progress) (m snapshot.Manifest, err error) {
 	err = b.withClaim(ctx, func(backups snapshot.Backups) error {
+		if b.c.Homes != nil {
+			if err := b.c.Homes.ArchiveAll(ctx); err != nil {
+				return err
+			}
+		}
 		view, _, err := b.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 		if err != nil {
 			return err

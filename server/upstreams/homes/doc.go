@@ -3,7 +3,7 @@
 //	store := homes.New(node, command, leaving, config)
 //	go store.Run(ctx) // the owner must wait for it
 //	home, err := store.Open(ctx, upstream, slot, owner, &command)
-//	err = home.Begin()    // before each request
+//	err = home.Begin(ctx) // before each request
 //	err = home.End(ctx)   // before each result is returned
 //	home.Close(ctx)       // after the process has exited
 //

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/durable"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
@@ -41,7 +42,8 @@ type Home struct {
 	abandoned atomic.Bool // the files were moved or discarded
 	draining  atomic.Bool // the home is about to move
 	process   atomic.Pointer[Process]
-	ended     chan struct{} // closed when the store no longer lists h
+	hold      atomic.Pointer[requestHold] // set while a copy delays new requests
+	ended     chan struct{}               // closed when the store no longer lists h
 
 	checking  lock // guards the remaining fields
 	paths     []*namedPath
@@ -259,6 +261,9 @@ type Process interface {
 	Kill()
 	// Drain has the process stopped when its calls have finished. It does not wait.
 	Drain()
+	// Pause keeps the process and its descendants from running until Resume is called.
+	Pause(ctx context.Context) error
+	Resume()
 }
 
 // Started registers the process of h.
@@ -321,15 +326,18 @@ func (h *Home) verify() error {
 	return nil
 }
 
-// Begin returns an error if the process must not receive a request. Otherwise, the caller must call End.
-func (h *Home) Begin() error {
+// Begin waits while the home is copied for a backup. It returns an error if the process must not receive a request.
+// Otherwise, the caller must call End.
+func (h *Home) Begin(ctx context.Context) error {
 	if h == nil {
 		return nil
 	}
 	if err := h.verify(); err != nil {
 		return err
 	}
-	h.checking.acquire()
+	if err := h.acquireUnheld(ctx); err != nil {
+		return err
+	}
 	defer h.checking.release()
 	if h.requests == 0 { // earlier changes are not due to this request
 		h.examinePaths()
@@ -348,6 +356,9 @@ func (h *Home) End(ctx context.Context) error {
 	err := h.check(ctx)
 	h.requests--
 	h.lastEnd = time.Now()
+	if hold := h.hold.Load(); hold != nil {
+		wait.Wake(hold.idle)
+	}
 	if err == nil && !h.ready.Load() {
 		return h.markReady(ctx)
 	}

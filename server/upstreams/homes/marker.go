@@ -55,6 +55,14 @@ type archivedMark struct {
 	Fingerprint string    `json:"fingerprint"`
 }
 
+// createdOr returns when the home was created, or bound if it has no marker.
+func (m *marker) createdOr(bound record.LogTime) record.LogTime {
+	if m.Version == 0 {
+		return bound
+	}
+	return m.Created
+}
+
 // namesHolder reports whether the home was created for a known holder, which needs cluster version 9.
 func (m *marker) namesHolder() bool { return !m.Holder.IsZero() || m.FirstUsed != 0 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
@@ -103,10 +102,7 @@ func (s *Store) offer(ctx context.Context, f record.Files) (homeOffer, error) {
 	if err != nil {
 		return homeOffer{}, err
 	}
-	offer := homeOffer{Files: f, Size: summary.Size, Created: m.Created}
-	if m.Version == 0 {
-		offer.Created = f.Since
-	}
+	offer := homeOffer{Files: f, Size: summary.Size, Created: m.createdOr(f.Since)}
 	if m.Archived.Fingerprint == summary.Fingerprint() {
 		offer.Archive = m.Archived.ID
 	}
@@ -116,9 +112,7 @@ func (s *Store) offer(ctx context.Context, f record.Files) (homeOffer, error) {
 // stopProcesses lets the processes in the home id finish their calls, and waits until they have exited. A transfer
 // must prevent further starts.
 func (s *Store) stopProcesses(ctx context.Context, id record.FilesID) error {
-	s.disk.acquire()
-	running := slices.Clone(s.open[keyOf(id)])
-	s.disk.release()
+	running := s.running(id)
 	for _, h := range running {
 		h.drain()
 	}

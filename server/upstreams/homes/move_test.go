@@ -69,7 +69,7 @@ func TestMoveIncludesWhatAProcessSavesAsItStops(t *testing.T) {
 		if _, err := w.open(w.n1, ann); !errors.Is(err, ErrElsewhere) {
 			t.Errorf("a process starts in a moving home: %v", err)
 		}
-		w.check(other.Begin())
+		w.check(other.Begin(t.Context()))
 		write(t, h.dir+"/notes.txt", last)
 		h.Close(t.Context())
 	}})

@@ -77,7 +77,7 @@ func TestAHomeApartFromTheSharedFilesIsServed(t *testing.T) {
 		store *Store
 	}{{ann, w.n1}, {bob, w.n2}} {
 		h := w.save(user.store, user.id)
-		w.check(h.Begin())
+		w.check(h.Begin(t.Context()))
 		write(t, user.store.c.Dir+"/exports/report.csv", "report")
 		w.check(h.End(t.Context()))
 		w.sync()

@@ -161,7 +161,7 @@ func TestMissingHomeIsNeverReplaced(t *testing.T) {
 	h := w.save(w.n1, ann)
 	w.check(os.RemoveAll(h.dir))
 	_, reopened := w.open(w.n1, ann)
-	for _, err := range []error{h.Begin(), reopened} {
+	for _, err := range []error{h.Begin(t.Context()), reopened} {
 		if err == nil || !strings.Contains(err.Error(), "missing on node n1") || exists(h.dir) {
 			t.Errorf("error = %v", err)
 		}
@@ -181,7 +181,7 @@ func TestNamedPathBindsAllUsers(t *testing.T) {
 	file := h.paths[0].path
 	write(t, file, "milk")
 	w.check(h.End(t.Context()))
-	if err := other.Begin(); !errors.Is(err, ErrElsewhere) {
+	if err := other.Begin(t.Context()); !errors.Is(err, ErrElsewhere) {
 		t.Errorf("another node serves its own path: %v", err)
 	}
 	h.Close(t.Context())
@@ -209,7 +209,7 @@ func TestACopyByHandRetainsTheOriginalUntilADiscard(t *testing.T) {
 	write(t, w.n2.path(ann)+"/notes.txt", "milk")
 	w.check(w.n2.accept(t.Context(), moving))
 	w.commit(&fsm.MoveFiles{ID: ann, From: "n1", To: "n2"})
-	if err := h.Begin(); !errors.Is(err, ErrElsewhere) {
+	if err := h.Begin(t.Context()); !errors.Is(err, ErrElsewhere) {
 		t.Errorf("the first node still serves: %v", err)
 	}
 	if w.check(w.n1.scan(t.Context())); exists(h.dir) || !hasFiles(h.dir+movedSuffix) {

@@ -86,12 +86,17 @@ func (p *Process) signal(s syscall.Signal) {
 func (p *Process) killFamily() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.signalFamily(syscall.SIGKILL)
+}
+
+// signalFamily sends s to the known groups of the family, unless the child has exited. p.mu must be held.
+func (p *Process) signalFamily(s syscall.Signal) {
 	if p.over {
 		return
 	}
-	signalGroup(p.PID(), syscall.SIGKILL)
+	signalGroup(p.PID(), s)
 	for group, began := range p.descendantGroups {
-		killGroup(group, began)
+		signalStartedGroup(group, began, s)
 	}
 }
 

@@ -60,6 +60,18 @@ func stat(pid string) [][]byte {
 	return fields
 }
 
+// isStopped reports whether every thread of a process has stopped or exited.
+func isStopped(pid int) bool {
+	tasks := strconv.Itoa(pid) + "/task/"
+	for _, thread := range listNumbers("/proc/" + tasks) {
+		fields := stat(tasks + strconv.Itoa(thread))
+		if fields != nil && !bytes.ContainsAny(fields[0], "TtZX") {
+			return false
+		}
+	}
+	return true
+}
+
 // startTime returns the start time of a process, which distinguishes processes with the same PID.
 // It returns 0 if the process does not exist.
 func startTime(pid int) uint64 {

@@ -16,3 +16,4 @@ func bytesWritten(int) int64          { return 0 }
 func tasksOfMachine() int64           { return 0 }
 func machineTaskLimit() int64         { return 0 }
 func userTaskLimit() int64            { return 0 }
+func isStopped(int) bool              { return false }

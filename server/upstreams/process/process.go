@@ -87,6 +87,8 @@ type Process struct {
 
 	mu               sync.Mutex     // guards the next four fields
 	over             bool           // the child has exited and its PID may be reused
+	paused           bool           // see Pause
+	resumed          time.Time      // at the end of the last pause
 	descendantGroups map[int]uint64 // groups created by descendants, with their leaders' start times
 	usage            usage          // of the family at the last measurement
 	sampled          bool           // usage comes from a table of the whole machine
@@ -201,6 +203,7 @@ func NotSent(err error) bool { return errors.Is(err, ErrEnded) || errors.Is(err,
 func (p *Process) Stop() {
 	p.because("stopped")
 	if p.simulated == nil {
+		p.Resume()
 		p.followNow()
 	}
 	_ = p.in.Close()

@@ -137,10 +137,13 @@ func Reap(in io.Reader) {
 	}
 }
 
-// killGroup kills a process group whose leader started at the time began, unless another process
+// killGroup kills a process group whose leader started at the time began.
+func killGroup(group int, began uint64) { signalStartedGroup(group, began, syscall.SIGKILL) }
+
+// signalStartedGroup signals a process group whose leader started at the time began, unless another process
 // has since reused the PID. If the leader has exited, the ID still belongs to the group.
-func killGroup(group int, began uint64) {
+func signalStartedGroup(group int, began uint64, s syscall.Signal) {
 	if now := startTime(group); now == 0 || now == began {
-		signalGroup(group, syscall.SIGKILL)
+		signalGroup(group, s)
 	}
 }

@@ -137,7 +137,7 @@ func (l *childLink) run(ctx context.Context, out *call) (*mcp.Message, error) {
 	if c.Calls() >= DefaultCheckThreshold {
 		wait.Wake(l.mayHang)
 	}
-	if err := l.beginRequest(); err != nil {
+	if err := l.beginRequest(ctx); err != nil {
 		out.endSpan(nil, err)
 		return nil, err
 	}

@@ -115,8 +115,8 @@ func (cs *childManager) stopForHandOff(ctx context.Context, sl *stdio.Slot) {
 }
 
 // beginRequest returns an error if the process must not receive a request, because it would not serve its files.
-func (l *childLink) beginRequest() error {
-	err := l.home.Begin()
+func (l *childLink) beginRequest(ctx context.Context) error {
+	err := l.home.Begin(ctx)
 	if errors.Is(err, homes.ErrElsewhere) {
 		l.manager.requestReconcile(l.child.Slot.Name)
 		return errNotHeld(l.child.Slot.Name)

@@ -39,4 +39,6 @@ func (p homeProcess) Kill() {
 	<-p.child.Proc.Done()
 }
 
-func (p homeProcess) Drain() { p.child.Drain() }
+func (p homeProcess) Drain()                          { p.child.Drain() }
+func (p homeProcess) Pause(ctx context.Context) error { return p.child.Proc.Pause(ctx) }
+func (p homeProcess) Resume()                         { p.child.Proc.Resume() }

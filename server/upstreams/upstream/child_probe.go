@@ -55,7 +55,7 @@ func (ch *channel) probeWhenIdle(c *stdio.Child, st *sessionState) {
 			ch.probe(st, mcp.ToolsList)
 		}
 		took = time.Since(started)
-		if h.LastResponse() != before || ch.ended() || c.Stopping() {
+		if h.LastResponse() != before || ch.ended() || c.Stopping() || c.Proc.PausedSince(started) {
 			continue
 		}
 		if !k.probes {

@@ -34,6 +34,9 @@ func (s *Summary) record(e entry) {
 		if changed.After(s.Changed) {
 			s.Changed = changed
 		}
+		if e.info.Mode()&0o400 == 0 { // entry.open changes the time
+			changed = time.Time{}
+		}
 		facts = fmt.Appendf(facts, " %d %d %d %d", stat.Ino, stat.Size, e.info.ModTime().UnixNano(), changed.UnixNano())
 	}
 	sum := sha256.Sum256(facts)

@@ -9,9 +9,13 @@ import (
 	"hash"
 	"io"
 	"io/fs"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
+
+// dirtyTime is twice the time for which Linux leaves a changed page unwritten by default.
+const dirtyTime = time.Minute
 
 func errChanged() error {
 	return fault.New(fault.Conflict, "a file changed while it was copied")
@@ -76,6 +80,9 @@ func (w *writer) writeEntry(ctx context.Context, e entry) error {
 		return err
 	}
 	defer file.Close()
+	if time.Since(header.ModTime) < dirtyTime {
+		noticeMappedWrites(file)
+	}
 	contents := io.LimitReader(cancelableReader{ctx, file}, header.Size)
 	written, err := io.CopyBuffer(io.MultiWriter(w.archive, w.sum), contents, w.buffer)
 	if err != nil {
