@@ -185,7 +185,7 @@ func TestDelegateChangesEachFieldByItsClass(t *testing.T) {
 			alias := fmt.Sprint("team-", i)
 			c.put(alias, change.before)
 			err := c.putAs(delegate, alias, change.before, change.after)
-			denied := hasClass(change.field, record.ClassAddress|record.ClassRoute|record.ClassIdentity) || change.field == "Overrides"
+			denied := hasClass(change.field, record.ClassAddress|record.ClassRoute|record.ClassIdentity) || change.field == "NodeHome" || change.field == "Overrides"
 			if denied && fault.Of(err) != fault.Forbidden || !denied && err != nil {
 				t.Errorf("%s: got %v, want a denial: %t", change.after, err, denied)
 			}

@@ -66,6 +66,10 @@ func (h *Handlers) guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstream
 		return fault.New(fault.Forbidden, "permission denied: only a full administrator can allow event webhooks for %s, or change its server while they are allowed", r.Alias).
 			WithHint("ask an administrator to make the change, or turn them off with --unset event-webhooks")
 	}
+	if next.NodeHome && !old.UsesNodeHome() { // other servers can have their files there
+		return fault.New(fault.Forbidden, "permission denied: only a full administrator can run %s in the node's home", r.Alias).
+			WithHint("ask an administrator to make the change")
+	}
 	if old.Alias != "" && !rerouted && !change.Has(record.ClassIdentity) {
 		return nil
 	}

@@ -49,10 +49,6 @@ func (h *Handlers) checkHome(ctx context.Context, c *operation.Call, r *adminapi
 	}
 	change.next = next
 
-	if next.NodeHome && !change.old.UsesNodeHome() && !c.IsAdmin() {
-		return fault.New(fault.Forbidden, "permission denied: only a full administrator can run %s in the node's home", next.Alias).
-			WithHint("ask an administrator to make the change").AtField("home")
-	}
 	if err := change.checkFailover(r); err != nil {
 		return err
 	}
