@@ -132,6 +132,14 @@ func (twoNodes) Files(context.Context, string, homes.Query) (homes.Report, error
 	return homes.Report{}, nil
 }
 
+func (twoNodes) MoveHome(context.Context, homes.Transfer) (homes.Transferred, error) {
+	return homes.Transferred{}, nil
+}
+
+func (twoNodes) RestoreHome(context.Context, homes.Transfer) (homes.Transferred, error) {
+	return homes.Transferred{}, nil
+}
+
 func (twoNodes) Try(context.Context, upstream.Trial) (upstream.TrialResult, error) {
 	return upstream.TrialResult{}, nil
 }

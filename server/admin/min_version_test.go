@@ -25,7 +25,7 @@ func TestOperationsBelowMinVersion(t *testing.T) {
 	replica := solo.NewAt(t, fsm.MinVersion-1)
 	f := newFixture(t, replica)
 	for _, hasCluster := range []bool{false, true} {
-		exempt := []adminapi.Op{adminapi.OpInitCluster, adminapi.OpAddMember, adminapi.OpDrainMember, adminapi.OpRemoveMember}
+		exempt := []adminapi.Op{adminapi.OpInitCluster, adminapi.OpAddMember, adminapi.OpDrainMember, adminapi.OpRemoveMember, adminapi.OpDecommissionMember}
 		if hasCluster {
 			f.api.cluster.Observer = member{f.observer}
 		} else {

@@ -222,7 +222,8 @@ func (*RemoveMemberRequest) op() Op { return OpRemoveMember }
 // Remove a node permanently.
 //
 // The request is rejected if the remaining voters could not form a quorum. A running node is
-// drained first, within the timeout of the request.
+// drained first, within the timeout of the request. Without `revoke`, a node that has the files of
+// stdio servers is not removed; `members.decommission` moves them first.
 func (c *Client) RemoveMember(ctx context.Context, r *RemoveMemberRequest) (MemberChange, Info, error) {
 	return call[MemberChange](ctx, c, r)
 }
@@ -1016,9 +1017,10 @@ func (*MoveFilesRequest) op() Op { return OpMoveFiles }
 
 // MoveFiles calls the operation upstreams.move_files.
 //
-// Serve files from the node to which they were copied, or discard them.
+// Move or discard the files of one upstream.
 //
-// If the request fails midway, repeat it.
+// If the request fails midway, repeat it. It reports no progress, so use `upstreams.change_files`
+// for many or large homes.
 func (c *Client) MoveFiles(ctx context.Context, r *MoveFilesRequest) (MovedFiles, Info, error) {
 	return call[MovedFiles](ctx, c, r)
 }

@@ -214,12 +214,25 @@ var definitions = []definition{
 	// Remove a node permanently.
 	//
 	// The request is rejected if the remaining voters could not form a quorum. A running node is drained
-	// first, within the timeout of the request.
+	// first, within the timeout of the request. Without `revoke`, a node that has the files of stdio servers is
+	// not removed; `members.decommission` moves them first.
 	{
 		Operation: Operation{OpRemoveMember, "members.remove", http.MethodDelete, "/v1/cluster/members/{node}", true},
 		tag:       "cluster",
 		request:   new(RemoveMemberRequest),
 		result:    MemberChange{},
+	},
+	// Move a node's homes to the other members, drain the node, and remove it permanently.
+	//
+	// The request requires the permission `members.remove`. It is rejected before anything moves if the remaining
+	// voters could not form a quorum, or if the node has files that the cluster cannot move. If it fails or is
+	// canceled, the node remains a member, and the request can be repeated.
+	{
+		Operation: Operation{OpDecommissionMember, "members.decommission", http.MethodPost, "/v1/cluster/members/{node}/decommission", true},
+		tag:       "cluster",
+		request:   DecommissionSpec{},
+		result:    Decommission{},
+		traits:    optionalBody | longRunning | ownMethod,
 	},
 	// Show the leader as known to the responding node.
 	//
@@ -987,9 +1000,21 @@ var definitions = []definition{
 		request:   new(FilesRequest),
 		result:    Page[Files]{},
 	},
-	// Serve files from the node to which they were copied, or discard them.
+	// Move, restore or discard the files of stdio upstreams.
 	//
-	// If the request fails midway, repeat it.
+	// The request requires the permission `upstreams.move_files`. A home that fails does not stop the others, so
+	// check `failed` in the result. A request that has failed or was canceled can be repeated.
+	{
+		Operation: Operation{OpChangeFiles, "upstreams.change_files", http.MethodPost, "/v1/files", true},
+		tag:       "upstreams",
+		request:   FilesChangeSpec{},
+		result:    FilesChange{},
+		traits:    longRunning | ownMethod,
+	},
+	// Move or discard the files of one upstream.
+	//
+	// If the request fails midway, repeat it. It reports no progress, so use `upstreams.change_files` for many or
+	// large homes.
 	{
 		Operation: Operation{OpMoveFiles, "upstreams.move_files", http.MethodPost, "/v1/upstreams/{alias}/files", true},
 		tag:       "upstreams",

@@ -97,6 +97,41 @@ type RemoveMemberRequest struct {
 // These changes are idempotent and accept neither IfMatch nor an IdempotencyKey.
 type MemberChange struct {
 	Node string `cbor:"1,keyasint" json:"node"`
+
+	// After a removal, the files of stdio servers that are still on the node's disk. Do not erase that disk.
+	Remaining *RemainingFiles `cbor:"2,keyasint,omitempty" json:"remaining_files,omitempty"`
+}
+
+// RemainingFiles lists the files that are bound to a removed node.
+type RemainingFiles struct {
+	Count    uint64  `cbor:"1,keyasint" json:"count"`
+	Archived uint64  `cbor:"2,keyasint,omitempty" json:"archived"` // the number of homes that have an archive
+	Items    []Files `cbor:"3,keyasint" json:"items"`              // the first 1,000
+}
+
+// A DecommissionSpec holds the options of a routine removal.
+type DecommissionSpec struct {
+	Retire bool `json:"retire,omitempty"`  // also revoke the node's certificates; send the request to another node
+	DryRun bool `json:"dry_run,omitempty"` // only check the removal, and count the homes
+
+	// Limits the drain and the removal, but not the moves. The default and the maximum are 30s.
+	Timeout Duration `json:"timeout,omitzero"`
+}
+
+// A Decommission is the result of a routine removal.
+type Decommission struct {
+	MemberChange
+	Revoked bool `json:"revoked,omitempty"`
+	DryRun  bool `json:"dry_run,omitempty"`
+
+	Homes uint64   `json:"homes,omitempty"` // the number of homes that have moved, or would move
+	Bytes int64    `json:"bytes,omitempty"` // in the moved homes
+	Notes []string `json:"notes,omitempty"` // for the administrator
+}
+
+// DecommissionMember calls the operation members.decommission, which moves a node's homes and then removes the node.
+func (c *Client) DecommissionMember(ctx context.Context, node string, s DecommissionSpec, progress StepProgress) (Decommission, error) {
+	return watchWork[Decommission](ctx, c, OpDecommissionMember, node, s, progress.report)
 }
 
 // A Leader identifies the leader known to the responding node.

@@ -17,6 +17,7 @@ const WorkType = "application/x-ndjson"
 // 2 s. The last line has Result or Error.
 type WorkLine struct {
 	Bytes  *int64          `json:"bytes,omitempty"`  // bytes of state processed so far
+	Step   string          `json:"step,omitempty"`   // with Bytes, describes the progress for people; most operations omit it
 	Result json.RawMessage `json:"result,omitempty"` // set in the last line on success
 	Error  *Error          `json:"error,omitempty"`  // set in the last line on failure
 }
@@ -25,9 +26,27 @@ type WorkLine struct {
 // goroutine that waits for the response. A nil Progress disables reporting.
 type Progress func(bytes int64)
 
-// work starts a long-running operation on the named object and waits for its result. The only
+// A StepProgress function is like a Progress, for an operation that describes its progress in words.
+type StepProgress func(step string)
+
+// work is like watchWork, for an operation that counts bytes.
+func work[T any](ctx context.Context, c *Client, op Op, name string, body any, progress Progress) (T, error) {
+	return watchWork[T](ctx, c, op, name, body, func(line WorkLine) {
+		if line.Bytes != nil && progress != nil {
+			progress(*line.Bytes)
+		}
+	})
+}
+
+func (progress StepProgress) report(line WorkLine) {
+	if line.Step != "" && progress != nil {
+		progress(line.Step)
+	}
+}
+
+// watchWork starts a long-running operation on the named object and waits for its result. The only
 // timeout is StallTimeout. Canceling ctx aborts the operation.
-func work[T any](ctx context.Context, c *Client, op Op, name string, body any, told Progress) (result T, err error) {
+func watchWork[T any](ctx context.Context, c *Client, op Op, name string, body any, report func(WorkLine)) (result T, err error) {
 	var data []byte
 	if body != nil {
 		if data, err = json.Marshal(body); err != nil {
@@ -35,7 +54,7 @@ func work[T any](ctx context.Context, c *Client, op Op, name string, body any, t
 		}
 	}
 	err = c.long(ctx, op, name, nil, data, func(_ Info, answer io.Reader) error {
-		line, err := lastLine(answer, told)
+		line, err := lastLine(answer, report)
 		if err != nil {
 			return err
 		}
@@ -49,7 +68,7 @@ func work[T any](ctx context.Context, c *Client, op Op, name string, body any, t
 }
 
 // lastLine reads and returns the final line, reporting progress along the way.
-func lastLine(r io.Reader, told Progress) (WorkLine, error) {
+func lastLine(r io.Reader, report func(WorkLine)) (WorkLine, error) {
 	for dec := json.NewDecoder(r); ; {
 		var line WorkLine
 		err := dec.Decode(&line)
@@ -60,8 +79,7 @@ func lastLine(r io.Reader, told Progress) (WorkLine, error) {
 			return line, err
 		case line.Result != nil || line.Error != nil:
 			return line, nil
-		case line.Bytes != nil && told != nil:
-			told(*line.Bytes)
 		}
+		report(line)
 	}
 }

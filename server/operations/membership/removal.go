@@ -24,6 +24,7 @@ const (
 	removalReserve = 3 * time.Second  // of a request's time, for the removal itself
 	drainCallSlack = time.Second      // for a drain request and its response to travel
 	drainPoll      = 50 * time.Millisecond
+	maxDrains      = 3 // for one removal
 
 	// removalGrace is how long a drained node remains unready. A removed node learns of its removal
 	// sooner, and any other node then returns to the load balancer.
@@ -69,27 +70,51 @@ func New(node *raftnode.Node, p *placement.Placement, processes Processes, runni
 	return m
 }
 
-// Remove removes node even if the drain fails, because the node can be hung.
-func (m *Membership) Remove(ctx context.Context, node string) error {
-	if !m.shouldDrain(ctx, node) {
-		return m.Node.Remove(ctx, node)
+// Remove drains node, calls vacate, and removes the node unless vacate fails. It continues if the drain fails, because
+// the node can be hung. limit is the time for a drain and the removal, without vacate.
+func (m *Membership) Remove(ctx context.Context, node string, limit time.Duration, vacate func(context.Context) error) error {
+	step, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if !m.shouldDrain(step, node) {
+		return m.Node.Remove(step, node)
 	}
-	drain := func(ctx context.Context, wait time.Duration) {
-		if err := m.drain(ctx, node, drainRequest{Millis: wait.Milliseconds()}); err != nil {
-			m.c.Logger.Warn("cannot drain a node before its removal", "member", node, "err", err)
-		}
-	}
-	if wait := drainTime(ctx); wait > 0 {
-		drain(ctx, wait)
-	}
-	err := ctx.Err()
+	err := m.drainAndVacate(ctx, node, limit, vacate)
 	if err == nil {
-		err = m.Node.Remove(ctx, node)
+		removal, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		err = m.Node.Remove(removal, node)
 	}
 	if err != nil && fault.Of(err) != fault.OutcomeUnknown && fault.Of(err) != fault.NotFound {
-		drain(context.WithoutCancel(ctx), 0)
+		m.tryDrain(context.WithoutCancel(ctx), node, 0)
 	}
 	return err
+}
+
+// drainAndVacate repeats the drain if vacate has outlasted it, because processes can then start on the node again.
+func (m *Membership) drainAndVacate(ctx context.Context, node string, limit time.Duration, vacate func(context.Context) error) error {
+	for range maxDrains {
+		if wait := min(drainTime(ctx), limit-removalReserve); wait > 0 {
+			m.tryDrain(ctx, node, wait)
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		drained := time.Now()
+		if err := vacate(ctx); err != nil {
+			return err
+		}
+		if time.Since(drained) < removalGrace-removalReserve {
+			return nil
+		}
+	}
+	return fault.New(fault.Conflict, "cannot remove node %s: its processes have written new files during %d drains", node, maxDrains).
+		WithHint("nothing is lost; repeat the command")
+}
+
+func (m *Membership) tryDrain(ctx context.Context, node string, wait time.Duration) {
+	if err := m.drain(ctx, node, drainRequest{Millis: wait.Milliseconds()}); err != nil {
+		m.c.Logger.Warn("cannot drain a node before its removal", "member", node, "err", err)
+	}
 }
 
 // drainTime returns how long a drain can take within the request ctx.

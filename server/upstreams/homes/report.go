@@ -36,6 +36,10 @@ type Query struct {
 	Unused  bool          `cbor:"6,keyasint,omitempty"` // the report lists the unused copies
 
 	Holds *record.FilesID `cbor:"7,keyasint,omitempty"` // the report states only whether the node has this home
+
+	Inspect    *record.Files `cbor:"12,keyasint,omitempty"` // the report has only the Inspection of these files
+	Copies     *CopyQuery    `cbor:"13,keyasint,omitempty"` // the report has only the matching copies
+	KeepHolder bool          `cbor:"14,keyasint,omitempty"` // Accept does not pass the home to a later holder of its user's ID
 }
 
 // A Report is the response to a Query.
@@ -48,6 +52,10 @@ type Report struct {
 	Sizes   map[string]Size `cbor:"5,keyasint,omitempty"` // by owner; omits those that took too long
 
 	Holds bool `cbor:"6,keyasint,omitempty"`
+
+	Inspection Inspection `cbor:"12,keyasint,omitzero"`
+	Copies     []Leftover `cbor:"13,keyasint,omitempty"`
+	NextCopy   string     `cbor:"14,keyasint,omitempty"` // the CopyQuery.After of the next page; "" after the last
 }
 
 // A Size summarizes the regular files of one owner.
@@ -71,51 +79,87 @@ func (s *Store) report(ctx context.Context, q Query) (r Report, err error) {
 		return Report{Holds: s.holds(*q.Holds)}, nil
 	}
 	if q.MinIndex != 0 {
-		err = s.catchUp(ctx, q.MinIndex, key{q.Alias, record.SharedFiles})
-	}
-	if err == nil && q.Scan {
-		_ = s.scan(ctx) // Run tries again, and reports errors
-	}
-	if err == nil && q.Accept != nil {
-		err = s.accept(ctx, q.Accept)
-	}
-	if err != nil {
-		return r, err
-	}
-	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
-	if err != nil {
-		return r, err
-	}
-	defer view.Close()
-	r = Report{Dir: filepath.Join(s.c.Dir, "files"), Leaving: s.leaving(), Sizes: make(map[string]Size)}
-	for f, err := range view.AllFiles(0, q.Alias, "") {
-		if err != nil {
+		if err := s.catchUp(ctx, q.MinIndex, key{q.Alias, record.SharedFiles}); err != nil {
 			return r, err
 		}
-		var c process.Command
-		if len(f.Paths) > 0 {
-			_, c = s.upstream(ctx, f.ID.Alias)
-		}
-		if len(r.Missing) < maxReported && s.missing(f, &c) != "" {
-			r.Missing = append(r.Missing, fsm.FilesKey(f.ID.Alias, f.ID.Owner()))
+	}
+	if q.Scan {
+		_ = s.scan(ctx) // Run tries again, and reports errors
+	}
+	if q.Accept != nil {
+		if err := s.accept(ctx, q.Accept, q.KeepHolder); err != nil {
+			return r, err
 		}
 	}
+	if q.Inspect != nil {
+		r.Inspection, err = s.inspect(ctx, q.Inspect)
+		return r, err
+	}
+	if q.Copies != nil {
+		return s.reportCopies(ctx, q.Alias, q.Copies)
+	}
+
+	r = Report{Dir: filepath.Join(s.c.Dir, "files"), Leaving: s.leaving(), Sizes: make(map[string]Size)}
+	r.Missing, err = s.missingFiles(ctx, q.Alias)
+	if err != nil {
+		return r, err
+	}
 	if q.Unused {
-		s.mu.Lock()
-		r.Unused = slices.Collect(maps.Values(s.unused))
-		s.mu.Unlock()
-		r.Unused = slices.DeleteFunc(r.Unused, func(f record.Files) bool { return f.ID.Alias != q.Alias })
-		slices.SortFunc(r.Unused, func(a, b record.Files) int { return cmp.Compare(a.ID.Owner(), b.ID.Owner()) })
-		r.Unused = r.Unused[:min(len(r.Unused), maxReported)]
+		r.Unused = s.unusedCopies(q.Alias)
+	}
+	owners := slices.Clone(q.Measure)
+	for _, f := range r.Unused {
+		if f.ID.Alias == q.Alias {
+			owners = append(owners, f.ID.Owner())
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	for _, owner := range q.Measure {
+	for _, owner := range owners {
 		if size, err := measure(ctx, filepath.Join(r.Dir, q.Alias, owner)); err == nil {
 			r.Sizes[owner] = size
 		}
 	}
 	return r, nil
+}
+
+// missingFiles returns Report.Missing.
+func (s *Store) missingFiles(ctx context.Context, alias string) (keys []string, err error) {
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	for f, err := range view.AllFiles(0, alias, "") {
+		if err != nil {
+			return nil, err
+		}
+		var c process.Command
+		if len(f.Paths) > 0 {
+			_, c = s.upstream(ctx, f.ID.Alias)
+		}
+		if len(keys) < maxReported && s.missing(f, &c) != "" {
+			keys = append(keys, fsm.FilesKey(f.ID.Alias, f.ID.Owner()))
+		}
+	}
+	return keys, nil
+}
+
+// unusedCopies returns Report.Unused.
+func (s *Store) unusedCopies(alias string) []record.Files {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	keys := slices.SortedFunc(maps.Keys(s.unused), func(a, b key) int {
+		return cmp.Or(cmp.Compare(a.alias, b.alias), cmp.Compare(a.owner, b.owner))
+	})
+	var list []record.Files
+	for _, k := range keys {
+		selected := alias == "" || alias == k.alias
+		if selected && len(list) < maxReported {
+			list = append(list, s.unused[k])
+		}
+	}
+	return list
 }
 
 // upstream returns an upstream and its command on this node. Either is the zero value if it is unknown.
@@ -163,7 +207,7 @@ func (s *Store) checkCopied(id record.FilesID, paths ...string) error {
 }
 
 // accept checks that this node has a copy of f, and writes its marker.
-func (s *Store) accept(ctx context.Context, f *record.Files) error {
+func (s *Store) accept(ctx context.Context, f *record.Files, keepHolder bool) error {
 	home := s.path(f.ID)
 	m, err := s.markerFor(ctx, f)
 	if err != nil {
@@ -187,32 +231,57 @@ func (s *Store) accept(ctx context.Context, f *record.Files) error {
 	m.Created = view.Meta().LogTime
 	s.disk.acquire()
 	defer s.disk.release()
+	previous, err := readMarker(home)
+	if err == nil && keepHolder && previous.Version != 0 {
+		m.Received = m.Created
+		m.Created = previous.Created
+	}
 	return m.write(home)
 }
 
 // measure returns the size of a home, of its cache if that is kept, and of the paths in its marker.
 func measure(ctx context.Context, home string) (size Size, err error) {
 	m, err := readMarker(home)
+	if err != nil {
+		return size, err
+	}
 	size.Paths = m.Paths
 	if keepsCache(home) {
 		size.Paths = append(size.Paths, home+cacheSuffix)
 	}
-	roots := []string{home}
-	for _, path := range size.Paths {
-		roots = append(roots, path, path+"-wal")
+	if err := size.addTree(ctx, home); err != nil {
+		return size, err
 	}
-	for _, root := range roots {
-		if target, missing := filepath.EvalSymlinks(root); missing == nil && err == nil {
-			err = filepath.WalkDir(target, func(_ string, entry fs.DirEntry, err error) error {
-				if err != nil || !entry.Type().IsRegular() {
-					return ctx.Err() // a file can be deleted meanwhile
-				}
-				if info, err := entry.Info(); err == nil {
-					size.Bytes, size.Modified = size.Bytes+info.Size(), max(size.Modified, info.ModTime().Unix())
-				}
-				return ctx.Err()
-			})
+	err = size.addPaths(ctx)
+	return size, err
+}
+
+// addPaths adds the files in size.Paths, with the write-ahead logs of databases.
+func (size *Size) addPaths(ctx context.Context) error {
+	for _, path := range size.Paths {
+		for _, root := range []string{path, path + "-wal"} {
+			if err := size.addTree(ctx, root); err != nil {
+				return err
+			}
 		}
 	}
-	return size, err
+	return nil
+}
+
+// addTree adds the regular files below root. It ignores the files that it cannot find, which can have been deleted.
+func (size *Size) addTree(ctx context.Context, root string) error {
+	target, err := filepath.EvalSymlinks(root)
+	if err != nil {
+		return ctx.Err()
+	}
+	return filepath.WalkDir(target, func(_ string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return ctx.Err()
+		}
+		if info, err := entry.Info(); err == nil {
+			size.Bytes += info.Size()
+			size.Modified = max(size.Modified, info.ModTime().Unix())
+		}
+		return ctx.Err()
+	})
 }

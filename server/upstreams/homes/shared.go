@@ -136,6 +136,41 @@ func (s *Store) missing(f record.Files, c *process.Command) string {
 // missingError omits the path from its message, which the client receives.
 func (s *Store) missingError(id record.FilesID, path string) error {
 	s.c.Logger.Warn("the files of a stdio server are missing", "upstream", id.Alias, "path", path)
-	return fault.New(fault.Unavailable, "upstream %q: its files are missing on node %s", id.Alias, s.c.Self).
-		WithHint("an administrator can restore or discard them; to see their paths, run: mcpraft upstreams files %s", id.Alias)
+	failure := fault.New(fault.Unavailable, "upstream %q: its files are missing on node %s", id.Alias, s.c.Self)
+	f, _ := s.binding(keyOf(id)) // on error, it names no archive
+	if f.Archive.ID.IsZero() || s.holds(id) {
+		return failure.WithHint("an administrator can put them back or discard them; to see their paths, run: mcpraft upstreams files %s", id.Alias)
+	}
+	failure.Message += "; " + s.describeArchive(&f)
+	return failure.WithHint("an administrator can run: mcpraft upstreams files --node %s --restore", s.c.Self)
+}
+
+// UnavailableError returns the error for a request that has waited in vain for the files of the process in slot.
+func (s *Store) UnavailableError(alias, slot string, waited time.Duration) *fault.Error {
+	f, _ := s.binding(key{alias, record.FilesOwner(slot)}) // as in Shared
+	if f.Node == "" {
+		f = s.Shared(alias)
+	}
+	failure := fault.New(fault.Unavailable, "upstream %q: its files are on node %s, which did not serve them within %v", alias, f.Node, waited)
+	if !f.Transfer.ID.IsZero() {
+		failure.Message += "; they are being moved to node " + f.Transfer.To
+		return failure.WithHint("the request did not run; try again later; if this continues, an administrator can run: mcpraft status")
+	}
+	if f.Archive.ID.IsZero() {
+		return failure.WithHint("the request did not run; try again when that node is back; for the alternatives, an administrator can run: mcpraft status")
+	}
+	failure.Message += "; " + s.describeArchive(&f)
+	return failure.WithHint("the request did not run; try again when that node is back; "+
+		"if it is lost, an administrator can run: mcpraft upstreams files --node %s --restore", f.Node)
+}
+
+// describeArchive states when the latest archive of f was created.
+func (s *Store) describeArchive(f *record.Files) string {
+	at := f.Archive.At
+	view, _, err := s.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
+	if err == nil {
+		at = view.Date(at)
+		view.Close()
+	}
+	return "their latest archive is from " + at.Time().UTC().Format(time.RFC3339)
 }

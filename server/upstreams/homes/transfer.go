@@ -111,7 +111,7 @@ func (s *Store) addTransfer(k key) (record.ID, error) {
 	defer s.mu.Unlock()
 	if s.transfers[k] != nil {
 		return record.ID{}, fault.New(fault.Conflict, "the home is already being transferred").
-			WithHint("wait until that has ended; to see it, run: mcpraft upstreams files %s", k.alias)
+			WithHint("wait until that has ended; to see it, run: mcpraft upstreams files %s", k.alias).After(time.Second)
 	}
 	if len(s.transfers) >= MaxTransfers {
 		return record.ID{}, fault.New(fault.Overloaded, "node %s already transfers %d homes", s.c.Self, MaxTransfers).
@@ -187,6 +187,7 @@ func transferError(action string, t Transfer, err error) error {
 	failure := fault.New(cause.Kind, "cannot %s home %s of upstream %s to node %s: %s", action, t.ID.Owner(), t.ID.Alias, t.To, cause.Message)
 	failure.Cause = err
 	failure.Hint = cause.Hint
+	failure.RetryAfter = cause.RetryAfter
 	if _, isFault := errors.AsType[*fault.Error](err); !isFault {
 		failure.Kind = fault.Unavailable
 	}

@@ -19,6 +19,16 @@ func (u *Upstreams) Files(ctx context.Context, node string, q homes.Query) (home
 	return u.hosting.files.Query(ctx, node, q)
 }
 
+// MoveHome calls homes.Store.Move.
+func (u *Upstreams) MoveHome(ctx context.Context, t homes.Transfer) (homes.Transferred, error) {
+	return u.hosting.files.Move(ctx, t)
+}
+
+// RestoreHome calls homes.Store.Restore.
+func (u *Upstreams) RestoreHome(ctx context.Context, t homes.Transfer) (homes.Transferred, error) {
+	return u.hosting.files.Restore(ctx, t)
+}
+
 func (up *upstream) keepsFiles() bool { return up.rec.Files == record.FilesKeep }
 
 // filesNode returns the node to which the process in slot is bound, or "".
@@ -132,10 +142,8 @@ func (up *upstream) unboundError(err error) error {
 }
 
 // filesUnavailable returns the error for a request that has waited in vain for the node with its files.
-func (up *upstream) filesUnavailable(node string, cause error) error {
-	f := fault.New(fault.Unavailable, "upstream %q: its files are on node %s, which did not serve them within %v", up.rec.Alias, node, up.failoverTimeout()).
-		WithHint("the request did not run; try again when that node is back; for the alternatives, an administrator can run: mcpraft status").
-		WithDetail("upstream", up.rec.Alias).After(time.Second)
+func (up *upstream) filesUnavailable(slot string, cause error) error {
+	f := up.ups.hosting.files.UnavailableError(up.rec.Alias, slot, up.failoverTimeout())
 	f.Cause = cause
-	return f
+	return f.WithDetail("upstream", up.rec.Alias).After(time.Second)
 }

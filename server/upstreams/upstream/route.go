@@ -155,7 +155,7 @@ func (up *upstream) routingError(ctx context.Context, k sessionKey, err, last er
 		err = last
 	}
 	if node, kind := up.filesNode(k.childSlot()), fault.Of(err); node != "" && (misrouted(err) || kind == fault.Timeout || kind == fault.Unavailable) {
-		return up.recordOutcome(up.filesUnavailable(node, err))
+		return up.recordOutcome(up.filesUnavailable(k.childSlot(), err))
 	}
 	if misrouted(err) || fault.Of(err) == fault.Timeout {
 		f := fault.New(fault.Unavailable, "the process of upstream %q did not restart on any node within %v", up.rec.Alias, up.failoverTimeout()).

@@ -56,6 +56,7 @@ func (h *Handlers) Routes() []*operation.Route {
 		operation.On(adminapi.OpDemoteMember, h.demoteMember).Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpDrainMember, h.drainMember).Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpRemoveMember, h.removeMember).Guarded(operation.ClusterWide),
+		operation.On(adminapi.OpDecommissionMember, h.decommissionMember).WithProgress().Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpLeader, h.leader),
 		operation.On(adminapi.OpTransferLeader, h.transferLeader).Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpInitCluster, h.initCluster).Guarded(operation.ClusterWide),

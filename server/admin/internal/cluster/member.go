@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -43,35 +44,6 @@ func (h *Handlers) drainMember(ctx context.Context, c *operation.Call, r *admina
 	return changeMember(ctx, c, r.WriteOptions, r.Node, func(ctx context.Context, node string) error {
 		return h.Membership.DrainForRestart(ctx, node, r.Cancel)
 	})
-}
-
-func (h *Handlers) removeMember(ctx context.Context, c *operation.Call, r *adminapi.RemoveMemberRequest) (adminapi.MemberChange, adminapi.Info, error) {
-	if r.Revoke {
-		return changeMember(ctx, c, r.WriteOptions, r.Node, func(ctx context.Context, _ string) error { return h.removeAndRevoke(ctx, c, r) })
-	}
-	if err := checkNoFiles(ctx, c, r.Node); err != nil { // they must not delay a revocation
-		return adminapi.MemberChange{}, adminapi.Info{}, err
-	}
-	return changeMember(ctx, c, r.WriteOptions, r.Node, h.Membership.Remove)
-}
-
-// checkNoFiles returns an error if node has the files of a stdio server.
-func checkNoFiles(ctx context.Context, c *operation.Call, node string) error {
-	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
-	if err != nil {
-		return err
-	}
-	defer view.Close()
-	for f, err := range view.AllFiles(0, "", "") {
-		if err != nil {
-			return err
-		}
-		if f.Node == node {
-			return fault.New(fault.Conflict, "cannot remove node %s: it has files of upstream %s", node, f.ID.Alias).
-				WithHint("to list its files, run: mcpraft upstreams files --node %s; copy them and add --to NODE, or add --discard", node)
-		}
-	}
-	return nil
 }
 
 func changeMember(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, node string, change func(ctx context.Context, node string) error) (adminapi.MemberChange, adminapi.Info, error) {
@@ -168,7 +140,11 @@ type Membership interface {
 	Invite(ctx context.Context, node, addr string) error
 	Promote(ctx context.Context, node string) error
 	Demote(ctx context.Context, node string) error
-	Remove(ctx context.Context, node string) error
+	// CanRemove returns an error if the removal of node would leave the cluster without a quorum.
+	CanRemove(ctx context.Context, node string) error
+	// Remove drains node, calls vacate, and removes the node unless vacate fails. It does neither of the first two
+	// if the node does not respond. limit is the time for a drain and the removal.
+	Remove(ctx context.Context, node string, limit time.Duration, vacate func(context.Context) error) error
 	// RemoveAtOnce removes node without a drain, which a compromised node could prolong.
 	RemoveAtOnce(ctx context.Context, node string) error
 	// DrainForRestart returns when load balancers have had time to avoid node. cancel ends the drain.

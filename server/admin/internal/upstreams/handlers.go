@@ -87,6 +87,7 @@ func (h *Handlers) Routes() []*operation.Route {
 		operation.On(adminapi.OpRefreshUpstream, h.refreshUpstream).Guarded(operation.Confined),
 		operation.On(adminapi.OpFiles, h.listFiles),
 		operation.On(adminapi.OpMoveFiles, h.moveFiles).WithTimeout(moveTimeout).Guarded(operation.Confined),
+		operation.OnBody(adminapi.OpChangeFiles, h.changeFiles).WithProgress().Guarded(operation.Confined), // its handler authorizes each upstream
 		operation.On(adminapi.OpTestUpstream, h.testUpstream).WithMaxBody(adminapi.MaxApplyBytes).WithTimeout(trialTimeout).Guarded(objects.Guard(h.Names, h.guardTestUpstream)),
 
 		operation.On(adminapi.OpBeginLogin, h.beginUpstreamLogin).Guarded(ownAccount),

@@ -27,6 +27,9 @@ type Upstreams interface {
 	Files(ctx context.Context, node string, q homes.Query) (homes.Report, error)
 	// LocateHome asks any node what a change would do to the home of a stdio server.
 	LocateHome(ctx context.Context, node string, change homes.Change) (homes.Location, error)
+	// MoveHome and RestoreHome transfer one home between any nodes.
+	MoveHome(context.Context, homes.Transfer) (homes.Transferred, error)
+	RestoreHome(context.Context, homes.Transfer) (homes.Transferred, error)
 	// Try runs a connection test.
 	Try(context.Context, upstream.Trial) (upstream.TrialResult, error)
 	// CheckSecret rejects an upstream that cannot use the node secret that it names.

@@ -149,54 +149,6 @@ func newMemberDemoteCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func newMemberRemoveCommand(a *cli.App) *cobra.Command {
-	var guard quorumGuard
-	var yes, revoke bool
-	cmd := &cobra.Command{
-		Use:   "remove NODE",
-		Short: "Remove a member permanently",
-		Long: `Remove a member. The node can rejoin only as a new member, with an empty data directory. The
-removal is rejected unless a majority of the remaining voters is serving. On a terminal, the
-command asks for confirmation, also if the node has failed.
-
-A running node is drained first. It fails its readiness check for five seconds, and then
-finishes its calls within shutdown.drain. The command waits up to 30 seconds, and a shorter
---timeout shortens the drain.
-
-The node's certificate remains valid unless you add --revoke. The other nodes then close
-its connections and reject its certificates, except those issued over five minutes later.
-The node still has the cluster's secrets. If it may be compromised, also follow the steps
-for a compromised node in docs/operations/security.md.`,
-		Example:           `  mcpraft cluster remove node-3`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.Completer(completeMembers),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			what := "remove " + args[0] + " from the cluster permanently" + cli.TextIf(revoke, " and revoke its certificates")
-			switch {
-			case guard.dryRun, yes:
-			case cli.IsTerminal(a.Stdin):
-				if err := a.Confirm(what, args[0], false); err != nil {
-					return err
-				}
-			case revoke: // scripts can omit --yes
-				a.Note("warning: standard input is not a terminal, so this will %s without confirmation; to confirm in a script, add --yes", what)
-			}
-			a.Flags.Timeout = drainTimeout(a, cmd)
-			if revoke {
-				return revokeMember(a, cmd, args[0], yes, guard.dryRun)
-			}
-			return guard.change(a, cmd, args[0], "remove", "removed",
-				func(ctx context.Context, c *adminapi.Client) (adminapi.MemberChange, adminapi.Info, error) {
-					return c.RemoveMember(ctx, &adminapi.RemoveMemberRequest{Node: args[0]})
-				})
-		},
-	}
-	guard.add(cmd)
-	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
-	cmd.Flags().BoolVar(&revoke, "revoke", false, "also revoke the node's certificates")
-	return cmd
-}
-
 // drainTimeout returns the timeout of a request that drains a node. The server ends the drain before that timeout.
 func drainTimeout(a *cli.App, cmd *cobra.Command) time.Duration {
 	if cmd.Flags().Changed("timeout") {

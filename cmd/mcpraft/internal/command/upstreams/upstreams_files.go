@@ -15,37 +15,54 @@ import (
 )
 
 func newUpstreamsFilesCommand(a *cli.App) *cobra.Command {
-	var spec adminapi.MoveFilesSpec
+	var spec adminapi.FilesChangeSpec
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "files [NAME]",
-		Short: "List, move or discard the files of stdio servers",
-		Long: `List the files that stdio servers have written, and the node that has them. A process runs only
-on the node with its files. The cluster's backups exclude these files, so back up the listed paths.
+		Short: "List, move, restore or discard the files of stdio servers",
+		Long: `List the files that stdio servers have written, the node that has them, and the age of each
+home's latest archive. A process runs only on the node with its files.
 
-To move files, disable the server, copy the paths to the other node, and run the command with --to.
-The first node renames its homes, and does not delete them.
+--to moves the homes to another node. Only the calls of a moving user wait. Paths outside the
+homes have no archive and do not move: disable the server, and copy them yourself first. If you
+have also copied a home, the node uses your copy, and the first node sets its home aside.
 
---discard deletes the homes. Paths outside the homes remain, but no longer bind the server.`,
+--restore brings back the homes of a lost node from their latest archives, on the other nodes.
+Later writes are missing. If the node returns, it retains its copies as unused.
+
+--discard deletes the homes, with their copies and archives. Paths outside the homes remain, but
+no longer bind the server.
+
+--unused selects only the copies that no process uses. With --to, that node serves its copies,
+and the homes that they replace are set aside. With --discard, the homes in use remain.
+
+You can interrupt and repeat each of these commands.`,
 		Example: `  mcpraft upstreams files
   mcpraft upstreams files --node n2 --to n3
+  mcpraft upstreams files --node n2 --restore --dry-run
   mcpraft upstreams files files --discard`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: a.CompleteUpstreams,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			changes := spec.Discard || spec.To != ""
-			if changes && len(args) == 0 && spec.Node+spec.User+spec.ID == "" {
+			if len(args) > 0 {
+				spec.Upstream = args[0]
+			}
+			changes := spec.Discard || spec.Restore || spec.To != ""
+			if changes && spec.Upstream+spec.Node+spec.User+spec.ID == "" {
 				return cli.UsageError(cmd, errors.New("select the files with the name of an upstream, --node, --user or --id"))
 			}
+			if spec.DryRun && !spec.Discard && !spec.Restore {
+				return cli.UsageError(cmd, errors.New("--dry-run needs --restore or --discard"))
+			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
+				a.LearnIssuerNames(ctx, c)
+				if changes {
+					return changeFiles(ctx, a, c, spec, yes)
+				}
 				list, err := readFiles(ctx, c, args, spec)
 				if err != nil {
 					return err
 				}
-				if changes {
-					return moveFiles(ctx, a, c, list, spec, yes)
-				}
-				a.LearnIssuerNames(ctx, c)
 				return a.Show(adminapi.Page[adminapi.Files]{Items: list}, func(p *cli.Page) { showFiles(p, list) })
 			})
 		},
@@ -54,15 +71,20 @@ The first node renames its homes, and does not delete them.
 	f.StringVar(&spec.Node, "node", "", "only the files on this `NODE`")
 	f.StringVar(&spec.User, "user", "", "only the files of this `USER`")
 	f.StringVar(&spec.ID, "id", "", "only the homes with this `ID`, which is the name of their directory")
-	f.StringVar(&spec.To, "to", "", "serve the files from this `NODE`, to which you have copied them")
+	f.BoolVar(&spec.Unused, "unused", false, "only the copies that no process uses, including those that were set aside")
+	f.StringVar(&spec.To, "to", "", "move or restore the files to this `NODE`")
+	f.BoolVar(&spec.Restore, "restore", false, "restore lost homes from their latest archives")
 	f.BoolVar(&spec.Discard, "discard", false, "delete the homes, and let their processes run on any node")
+	f.BoolVar(&spec.DryRun, "dry-run", false, "show what --restore or --discard would do")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.MarkFlagsMutuallyExclusive("to", "discard")
+	cmd.MarkFlagsMutuallyExclusive("restore", "discard")
+	cmd.MarkFlagsMutuallyExclusive("restore", "unused")
 	return cmd
 }
 
 // readFiles returns the selected files of the named upstreams, or of all.
-func readFiles(ctx context.Context, c *adminapi.Client, aliases []string, spec adminapi.MoveFilesSpec) ([]adminapi.Files, error) {
+func readFiles(ctx context.Context, c *adminapi.Client, aliases []string, spec adminapi.FilesChangeSpec) ([]adminapi.Files, error) {
 	for after, all := "", len(aliases) == 0; all; all = after != "" {
 		page, _, err := c.Upstreams(ctx, &adminapi.UpstreamsRequest{After: after, Limit: adminapi.MaxListLimit})
 		if err != nil {
@@ -77,59 +99,47 @@ func readFiles(ctx context.Context, c *adminapi.Client, aliases []string, spec a
 	}
 	list := []adminapi.Files{}
 	for _, alias := range aliases {
-		for after, more := "", true; more; more = after != "" {
-			page, _, err := c.Files(ctx, &adminapi.FilesRequest{Alias: alias, Node: spec.Node, User: spec.User, ID: spec.ID, After: after, Limit: adminapi.MaxListLimit})
+		request := &adminapi.FilesRequest{Alias: alias, Node: spec.Node, User: spec.User, ID: spec.ID, Unused: spec.Unused, Limit: adminapi.MaxListLimit}
+		for {
+			page, _, err := c.Files(ctx, request)
 			if err != nil {
 				return nil, err
 			}
-			list, after = append(list, page.Items...), page.Next
+			list = append(list, page.Items...)
+			if page.Next == "" {
+				break
+			}
+			request.After = page.Next
 		}
 	}
 	return list, nil
 }
 
 func showFiles(p *cli.Page, list []adminapi.Files) {
-	p.Table([]string{"UPSTREAM", "USER", "NODE", "STATE", "SIZE", "PATHS"}, cli.Map(list, func(f adminapi.Files) []string {
+	p.Table([]string{"UPSTREAM", "USER", "NODE", "STATE", "SIZE", "PATHS", "ARCHIVE"}, cli.Map(list, func(f adminapi.Files) []string {
 		size := "-"
 		if f.Bytes != nil {
 			size = cli.FormatSize(*f.Bytes)
 		}
+		archive := "-"
+		if f.State != adminapi.FilesUnused {
+			archive = p.ArchiveAge(f)
+		}
 		paths := strings.TrimSpace(f.Home + " " + strings.Join(f.Paths, " "))
-		user := cli.FirstNonEmpty(p.UserIn(f.User), "all")
-		if f.Holder != "" {
-			user += " (" + f.Holder + ")"
-		}
-		return []string{f.Upstream, user, f.Node, f.State, size, cli.FirstNonEmpty(paths, "-")}
+		return []string{f.Upstream, p.FilesOwner(f), f.Node, f.State, size, cli.FirstNonEmpty(paths, "-"), archive}
 	}))
-}
-
-func moveFiles(ctx context.Context, a *cli.App, c *adminapi.Client, list []adminapi.Files, spec adminapi.MoveFilesSpec, yes bool) error {
-	list = slices.DeleteFunc(list, func(f adminapi.Files) bool { return f.State == adminapi.FilesUnused })
-	aliases := slices.Compact(cli.Map(list, func(f adminapi.Files) string { return f.Upstream }))
-	if spec.Discard && len(list) > 0 && cli.IsTerminal(a.Stdin) { // in a script, the flag is explicit enough
-		what := fmt.Sprintf("delete the files of %s at %s", cli.Plural(len(list), "owner"), strings.Join(aliases, ", "))
-		if err := a.Confirm(what, "discard", yes); err != nil {
-			return err
+	var nodes []string
+	for _, f := range list {
+		if f.Replaced && !slices.Contains(nodes, f.Node) {
+			nodes = append(nodes, f.Node)
 		}
 	}
-	var total adminapi.MovedFiles
-	for _, alias := range aliases {
-		moved, _, err := c.MoveFiles(ctx, &adminapi.MoveFilesRequest{Alias: alias, MoveFilesSpec: spec})
-		if err != nil {
-			return err
-		}
-		total.Count += moved.Count
+	for _, node := range nodes {
+		p.Line("")
+		p.Line("The unused copies on %s can be newer than the archives that replaced them. Add --user USER to decide for one user.", node)
+		p.Line("To serve them instead, run: mcpraft upstreams files --node %s --unused --to %s", node, node)
+		p.Line("To delete only them, run:   mcpraft upstreams files --node %s --unused --discard", node)
 	}
-	return a.Show(total, func(p *cli.Page) {
-		switch owners := cli.Plural(int(total.Count), "owner"); {
-		case total.Count == 0:
-			p.Line("no files match")
-		case spec.Discard:
-			p.Line("discarded the files of %s", owners)
-		default:
-			p.Line("moved the files of %s to %s", owners, spec.To)
-		}
-	})
 }
 
 // filesFields describes the files of a stdio upstream, and the last move of a process.

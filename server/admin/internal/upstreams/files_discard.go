@@ -1,0 +1,111 @@
+package upstreams
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
+)
+
+// discard deletes the selected homes on all nodes, and the selected copies on their own nodes.
+func (j *filesJob) discard(ctx context.Context, spec *adminapi.FilesChangeSpec) error {
+	if spec.Unused {
+		j.bound = nil
+	}
+	copies, err := j.findCopies(ctx, spec.Unused)
+	if err != nil {
+		return err
+	}
+	j.each(ctx, "discarding homes", j.bound, func(f *record.Files) error {
+		if !spec.DryRun {
+			// No node may announce an earlier copy.
+			if err := j.propose(ctx, &fsm.MoveFiles{ID: f.ID, From: f.Node, Others: j.memberNames()}); err != nil {
+				return err
+			}
+		}
+		j.succeed(f, "")
+		return nil
+	})
+	j.each(ctx, "discarding copies", copies, func(f *record.Files) error {
+		if !spec.DryRun {
+			if err := j.propose(ctx, &fsm.DiscardCopy{ID: f.ID, Node: f.Node}); err != nil {
+				return err
+			}
+		}
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		if f.Home {
+			j.result.Copies++
+		}
+		return nil
+	})
+	return nil
+}
+
+// findCopies returns the selected copies that the discard of j.bound would leave. Home is set unless a node has only a
+// marker or a cache.
+func (j *filesJob) findCopies(ctx context.Context, onlyUnused bool) ([]record.Files, error) {
+	if !j.transfers {
+		return nil, nil
+	}
+	discarded := make(map[record.FilesID]bool)
+	for _, f := range j.bound {
+		discarded[f.ID] = true
+	}
+	type place struct {
+		id   record.FilesID
+		node string
+	}
+	seen := make(map[place]bool)
+	var copies []record.Files
+	add := func(f record.Files) {
+		at := place{f.ID, f.Node}
+		if !discarded[f.ID] && !seen[at] && j.filter.matches(f.ID, f.Node) && j.authorize(&f) {
+			copies = append(copies, f)
+		}
+		seen[at] = true
+	}
+
+	// The state names these copies, so their nodes do not have to respond.
+	for _, f := range j.retained {
+		for _, node := range retainingNodes(&f) {
+			add(record.Files{ID: f.ID, Node: node, Home: true})
+		}
+	}
+	query := j.filter.copyQuery()
+	query.Markers = !onlyUnused && j.filter.node == ""
+	for _, node := range j.memberNames() {
+		if j.filter.node != "" && j.filter.node != node {
+			continue
+		}
+		if j.reports[node] == nil {
+			j.note("%s does not respond, and deletes the discarded files when it is back; repeat the command then, in case it has other copies", node)
+			continue
+		}
+		found, err := j.copiesOn(ctx, node, *query)
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range found {
+			add(record.Files{ID: c.ID, Node: node, Home: c.Unused || c.SetAside != ""})
+		}
+	}
+	return copies, nil
+}
+
+// copiesOn returns all pages of a node's response to q.
+func (j *filesJob) copiesOn(ctx context.Context, node string, q homes.CopyQuery) (copies []homes.Leftover, err error) {
+	for {
+		report, err := j.query(ctx, node, homes.Query{Alias: j.filter.alias, Scan: q.After == "", Copies: &q})
+		if err != nil {
+			return nil, err
+		}
+		copies = append(copies, report.Copies...)
+		if report.NextCopy == "" {
+			return copies, nil
+		}
+		q.After = report.NextCopy
+	}
+}
