@@ -94,7 +94,7 @@ func TestDataInTheCacheIsKeptWithTheHome(t *testing.T) {
 
 	moving := &record.Files{ID: ann, Node: "n1", Home: true}
 	w.check(os.CopyFS(w.n2.path(ann), os.DirFS(h.dir)))
-	if w.n2.accept(t.Context(), moving) == nil {
+	if w.n2.accept(t.Context(), moving, false) == nil {
 		t.Error("a node accepted the home without its cache")
 	}
 	w.check(os.RemoveAll(h.cache))

@@ -203,11 +203,11 @@ func TestACopyByHandRetainsTheOriginalUntilADiscard(t *testing.T) {
 	w := newWorld(t)
 	h := w.save(w.n1, ann)
 	moving := &record.Files{ID: ann, Node: "n1", Home: true}
-	if w.n2.accept(t.Context(), moving) == nil {
+	if w.n2.accept(t.Context(), moving, false) == nil {
 		t.Error("a node accepted files that it lacks")
 	}
 	write(t, w.n2.path(ann)+"/notes.txt", "milk")
-	w.check(w.n2.accept(t.Context(), moving))
+	w.check(w.n2.accept(t.Context(), moving, false))
 	w.commit(&fsm.MoveFiles{ID: ann, From: "n1", To: "n2"})
 	if err := h.Begin(t.Context()); !errors.Is(err, ErrElsewhere) {
 		t.Errorf("the first node still serves: %v", err)
