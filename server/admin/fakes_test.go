@@ -128,7 +128,12 @@ func (*observer) UpstreamCertificates(context.Context) (map[string][]certexpiry.
 func (twoNodes) CheckSecret(*record.Upstream) error { return nil }
 func (twoNodes) IgnoredAddresses(string) int        { return 0 }
 
-func (twoNodes) Files(context.Context, string, homes.Query) (homes.Report, error) {
+// Files reports an unused copy of a home at the upstream named former.
+func (twoNodes) Files(_ context.Context, node string, q homes.Query) (homes.Report, error) {
+	if q.Alias == "former" && q.Unused {
+		id := record.FilesID{Alias: q.Alias, User: record.Principal{Issuer: "https://id.example.com", Subject: "u3"}}
+		return homes.Report{Unused: []record.Files{{ID: id, Node: node, Home: true}}}, nil
+	}
 	return homes.Report{}, nil
 }
 

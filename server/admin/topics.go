@@ -54,7 +54,7 @@ func (a *API) addTopics(members *Cluster, id *Identity, servers *Upstreams, call
 	a.roles = roles.New(names, id.keys, servers.accounts, calls.guardrails, calls.limits, members.observer, a.nodes, a.routes)
 	toolAPI := tools.New(names, a.roles, servers.lastSeen)
 	a.upstreams = upstreams.New(toolAPI, servers.connections, servers.trials, a.nodes, servers.sealer, id.keys, servers.accounts, servers.sources, members.membership)
-	a.people = people.New(names, a.roles, sessionAPI, eventAPI, servers.accounts, a.nodes)
+	a.people = people.New(names, a.roles, sessionAPI, eventAPI, servers.accounts, a.nodes, servers.connections)
 	a.cluster = cluster.New(a.upstreams, members.membership, members.observer, a.nodes, a.routes, a.relay, a.gathered)
 	a.apply = apply.New(names, a.upstreams, a.roles, a.people, id.keys, a.routes, a.auditOperation)
 	a.upstreams.Transact = a.apply.Transact

@@ -36,3 +36,11 @@ func TestEveryCommandOnAUserNamesTheProcessesAndHomes(t *testing.T) {
 	expect("POST /v1/upstreams/notes/files\n\n"+`{"user":"corp#u3","discard":true}`, `"count":1`)
 	expect("POST /v1/audit/erase\n\n"+`{"user":"bob@example.org"}`, `"changes"`, "!has files")
 }
+
+func TestErasureFailsForAnUnusedCopyOfAHome(t *testing.T) {
+	former := record.Upstream{Alias: "former", Transport: record.TransportStdio, Command: "notes", Files: record.FilesDiscard}
+	member := record.Member{Node: "n7", Disk: record.ID{7}, Process: record.ID{7}, PeerAddr: "n7:1", Supports: fsm.MaxVersion}
+	expect := usersFixture(t, &fsm.PutMember{Member: member}, &fsm.PutUpstream{Upstream: former})
+	expect("POST /v1/audit/erase\n\n"+`{"user":"bob@example.org"}`, "has files at former", "--user 'corp#u3' --discard")
+	expect("POST /v1/audit/erase\n\n"+`{"user":"user:corp#u1"}`, `"changes"`)
+}

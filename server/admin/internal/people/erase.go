@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -26,8 +25,8 @@ func (h *Handlers) erase(ctx context.Context, c *operation.Call, r *adminapi.Era
 	if err != nil {
 		return erased, info, err
 	}
-	if len(held.report.Homes) > 0 {
-		return erased, info, errHasHomes(c, held.report.Homes)
+	if err := held.checkNoFiles(); err != nil {
+		return erased, info, err
 	}
 	erased.DryRun = r.DryRun
 	erased.Remaining = held.describeUnerased()
@@ -74,27 +73,6 @@ func ownSpellings(view *fsm.View, user record.Principal) ([]record.Principal, er
 	}
 	spellings = slices.DeleteFunc(spellings, func(id record.Principal) bool { return id == user })
 	return lookup.WithoutOtherAccounts(view, user, spellings)
-}
-
-// errHasHomes returns the error for a user whose files an erasure would leave behind. It names one command for each
-// of the user's IDs.
-func errHasHomes(c *operation.Call, homes []adminapi.UserHome) error {
-	var servers, commands []string
-	for _, home := range homes {
-		server := home.Upstream
-		if !c.CanSeeServer(server) {
-			server = "another server"
-		}
-		if !slices.Contains(servers, server) {
-			servers = append(servers, server)
-		}
-		if !slices.Contains(commands, home.Discard) {
-			commands = append(commands, home.Discard)
-		}
-	}
-	return fault.New(fault.Conflict, "cannot erase the user: the user has files at %s", operation.AbbreviateList(servers)).
-		WithDetail(adminapi.DetailHomes, strconv.Itoa(len(homes))).
-		WithHint("nothing was erased; to delete the files permanently, first run: %s", strings.Join(commands, " && "))
 }
 
 // describeUnerased lists the resources that an erasure leaves as they are.

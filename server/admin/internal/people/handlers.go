@@ -22,6 +22,7 @@ type Handlers struct {
 	Events      *events.Handlers
 	Connections *useraccount.Manager
 	Nodes       Nodes
+	Files       FileReports
 
 	subjects     users.Search
 	usageReports operation.Slots
@@ -34,8 +35,8 @@ type Nodes interface {
 }
 
 // New returns the Handlers of a node.
-func New(names *lookup.Names, rules *roles.Handlers, sessionAPI *sessions.Handlers, eventAPI *events.Handlers, accounts *useraccount.Manager, nodes Nodes) *Handlers {
-	return &Handlers{Config: names.Config, Names: names, Roles: rules, Sessions: sessionAPI, Events: eventAPI, Connections: accounts, Nodes: nodes}
+func New(names *lookup.Names, rules *roles.Handlers, sessionAPI *sessions.Handlers, eventAPI *events.Handlers, accounts *useraccount.Manager, nodes Nodes, files FileReports) *Handlers {
+	return &Handlers{Config: names.Config, Names: names, Roles: rules, Sessions: sessionAPI, Events: eventAPI, Connections: accounts, Nodes: nodes, Files: files}
 }
 
 // Routes returns the operations on sign-ins, users and usage.

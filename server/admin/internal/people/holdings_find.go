@@ -222,8 +222,13 @@ func (held *holdings) findProcesses() (count int, err error) {
 	return count, nil
 }
 
+// discardCommand returns the command that deletes all files of one ID.
+func (held *holdings) discardCommand(id record.Principal) string {
+	return shell.Join("mcpraft", "upstreams", "files", "--user", held.ShortID(id), "--discard")
+}
+
 func (held *holdings) findHomes() (count int, err error) {
-	discard := shell.Join("mcpraft", "upstreams", "files", "--user", held.ShortID(held.user.Principal), "--discard")
+	discard := held.discardCommand(held.user.Principal)
 	for files, err := range held.view.AllFiles(0, "", "") {
 		if err != nil {
 			return 0, err
