@@ -195,7 +195,7 @@ func TestRowsOfChangesHaveNoSecrets(t *testing.T) {
 func TestEveryCommandHasRowsOrIsUpkeep(t *testing.T) {
 	upkeep := strings.Fields(`EpochStart SetClockOffsets OpenProducer CloseProducers DigestCheck AcquireClaim ReleaseClaim RegisterEntry UnregisterEntry
 		CreateSession MoveSession TouchSessions ExpireSessions PurgeSessions UpdateSession ActivateSessions BindSession SweepIdempotency
-		PutOriginCheck PutCalls DropCalls StagePage SwapSlice FailSlice DropPages ArchiveAdvance NoteBackup NoteVerification SealCredential SealUpstream NoteUsage AnchorAudit NoteSinks
+		PutOriginCheck PutCalls DropCalls StagePage SwapSlice FailSlice DropPages ArchiveAdvance NoteBackup NoteVerification SealCredential SealUpstream RecordSharedKey NoteUsage AnchorAudit NoteSinks
 		UpdateConnections BeginRefresh FinishRefresh AdvanceSignIn PurgeSignIns StageChanges PutTaint RequestApproval UseApproval ReturnApproval PurgeApprovals
 		AddUsage MaintainUsage RecordDirectoryRequest BindFiles ClearFiles BeginTransfer RecordHomeArchive
 		CreateTask UpdateTask StageTaskPage EndTask PurgeTasks ObserveUsers PurgeUsers RecordIssuer`)

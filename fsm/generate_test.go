@@ -129,6 +129,8 @@ func drawCommand(rt *rapid.T) Command {
 		return &PutUpstream{Upstream: record.Upstream{Alias: key(), Transport: "stdio", Command: key()}, IfRevision: revision() / 5}
 	case kindSealUpstream:
 		return &SealUpstream{Alias: key(), IfRevision: revision() + 1, Redacted: record.URLSecrets{URLs: []string{""}}, Sealed: []byte(key())}
+	case kindRecordSharedKey:
+		return &RecordSharedKey{Alias: key()}
 	case kindRemoveUpstream:
 		return &RemoveUpstream{Alias: key(), IfRevision: revision() / 5}
 	case kindActivateSessions:

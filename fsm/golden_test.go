@@ -242,6 +242,7 @@ func goldenCommands() []Command {
 		&AddDirectoryMembers{Group: DirectoryRef{"corp", testID(2)}, Users: []record.ID{testID(1)}, IfVersion: 3, Event: &record.DirectoryEvent{ID: testID(2)}},
 		&RemoveDirectoryMembers{Group: DirectoryRef{"corp", testID(2)}, Users: []record.ID{testID(1)}, IfVersion: 3, Event: &record.DirectoryEvent{ID: testID(2)}},
 		&RecordDirectoryRequest{Issuer: "corp"},
+		&RecordSharedKey{Alias: "notes"},
 		&SealUpstream{Alias: "search", IfRevision: 7, Sealed: []byte("sealed URLs"), Redacted: record.URLSecrets{
 			URLs: []string{"https://search.example/mcp?key=HIDDEN#redacted"}, Inputs: map[string]string{"region": "eu"},
 		}},
@@ -433,6 +434,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/usage_history.txt
 		case *PutDirectoryUser, *DeactivateDirectoryUser, *ClearDeactivation, *PutDirectoryGroup, *RemoveDirectoryGroup, *AddDirectoryMembers, *RemoveDirectoryMembers, *RecordDirectoryRequest:
 			continue // see scripts/directory.txt
+		case *RecordSharedKey:
+			continue // see scripts/downloads.txt
 		case *SealUpstream:
 			continue // see scripts/sealed_urls.txt
 		case *BindFiles, *MoveFiles, *ClearFiles:

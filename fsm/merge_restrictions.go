@@ -58,6 +58,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		own.EventWebhooks = false
 		restrict("no longer allows event webhooks", lifted)
 	}
+	m.mergeDownloads(own, later, put)
 	if own.Transport == later.Transport && later.ResultLimit() < own.ResultLimit() {
 		lifted := *own
 		own.MaxResult = later.MaxResult

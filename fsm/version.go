@@ -28,6 +28,7 @@ var VersionGates = []VersionGate{
 	{SandboxWaiversSince, "an upstream that needs a sandbox unless its command waives it", needsSandboxWaiver},
 	{HomeArchivesSince, "the archive or the transfer of a home", namesArchiveOrTransfer},
 	{NodeHomesSince, "an upstream that keeps its earlier files", keepsEarlierFiles},
+	{DownloadsSince, "the setting downloads of an upstream", governsDownloads},
 }
 
 func isSinglePlan(p *Proposal) bool {

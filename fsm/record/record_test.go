@@ -232,9 +232,10 @@ func samples() map[string]any {
 			ID: FilesID{Alias: "notes", User: Principal{Issuer: "corp", Subject: "ann"}}, Node: "n1", Since: 5, Home: true,
 			Paths: []string{"/srv/notes.db"}, Written: true, Former: []FormerFiles{{Node: "n2", At: 4, Moved: true}},
 		},
-		"moves":            &Moves{Alias: "notes", From: "n1", To: "n2", At: 5, Vacated: []VacatedSlot{{Slot: "0", Node: "n2"}}},
-		"upstream-headers": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", HeaderCredential: "fixed-wiki", EventWebhooks: true},
-		"upstream-sealed":  &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp?key=HIDDEN#redacted", SealedURLs: []byte("sealed")},
+		"moves":             &Moves{Alias: "notes", From: "n1", To: "n2", At: 5, Vacated: []VacatedSlot{{Slot: "0", Node: "n2"}}},
+		"upstream-headers":  &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", HeaderCredential: "fixed-wiki", EventWebhooks: true},
+		"upstream-download": &Upstream{Alias: "notes", Transport: TransportStdio, Command: "notes", Downloads: DownloadsOn, HadSharedKey: true},
+		"upstream-sealed":   &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp?key=HIDDEN#redacted", SealedURLs: []byte("sealed")},
 		"upstream-overrides": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", Overrides: []ToolOverride{
 			{Tools: []string{"*"}, Except: []string{"search"}, Set: map[string]JSONText{"owner": `"acme"`, "limit": "5"}, Hint: HintDestructive},
 		}},
@@ -394,6 +395,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if headers := field.Name == "HeaderCredential" || field.Name == "EventWebhooks"; headers || name == "upstream-headers" {
 				skip = (name == "upstream-headers") != headers
+			}
+			if downloads := field.Name == "Downloads" || field.Name == "HadSharedKey"; downloads || name == "upstream-download" {
+				skip = (name == "upstream-download") != downloads
 			}
 			if files := field.Name == "Files"; files || name == "upstream-files" {
 				skip = (name == "upstream-files") != files

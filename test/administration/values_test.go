@@ -189,7 +189,7 @@ var values = map[string]map[string][]string{
 // fields that only name another source for a value.
 var exempt = map[string]string{
 	"credential": "kind token_url client_id scopes resource login query user basic auth_method issuer client_assertion variables value_env keep_secret",
-	"upstream": "files home files_node recovery failover_timeout health_check plain server_name server_ca client_credential require_sandbox origin balance weights openapi operations_digest url_file url_env " +
+	"upstream": "files home files_node downloads recovery failover_timeout health_check plain server_name server_ca client_credential require_sandbox origin balance weights openapi operations_digest url_file url_env " +
 		"package extras with python prerelease bin args env personal_env",
 	"token":    "keep_secret hand_over home",
 	"sessions": "cleanup_interval tombstone_ttl",

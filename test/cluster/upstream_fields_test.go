@@ -54,6 +54,7 @@ var fieldChanges = []fieldChange{
 	{"RequireSandbox", asStdio, `"require_sandbox":"strict"`},
 	{"Files", asStdio + `,"files":"discard"`, `"files":"keep"`},
 	{"NodeHome", asStdio + `,"files":"discard"`, `"home":"node"`},
+	{"Downloads", asStdio, `"downloads":"off"`},
 	{"ForwardHeaders", `"forward_headers":["X-A","X-B"]`, `"forward_headers":["X-A"]`},
 	{"Pin", ``, `"pin":"changes"`},
 	{"Cache", `"cache":[{"what":"resource","name":"*","ttl":"1m","public":true}]`, `"cache":[{"what":"resource","name":"*","ttl":"1m","public":false}]`},

@@ -13,7 +13,7 @@ import (
 // The test changes each field of the record in turn, so it also covers fields that are added later.
 func TestOnlyListedFieldsChangeWithoutReplacement(t *testing.T) {
 	always := []string{"Revision", "Updated", "Metadata", "Origin", "Pin", "Cache", "WithholdIncompatible", "RequestTimeout", "FailoverTimeout", "Pool.Timeout"}
-	always = append(always, "Pool.Size", "Pool.MaxOverflow", "Pool.KeepAlive", "OpenAPI", "MaxResult", "EventWebhooks", "Overrides")
+	always = append(always, "Pool.Size", "Pool.MaxOverflow", "Pool.KeepAlive", "OpenAPI", "MaxResult", "EventWebhooks", "Overrides", "Downloads", "HadSharedKey")
 	stdio := append([]string{"HealthCheck.Interval", "HealthCheck.Timeout", "HealthCheck.Threshold", "Recovery"}, always...)
 	for _, test := range []struct {
 		rec  record.Upstream

@@ -33,7 +33,7 @@ var (
 		{"Credential", "credential secret header-credential personal-key identity-header forward-header"},
 		{"OAuth Login", "scope issuer client-id client-secret-file client-auth-method registration resource omit-resource audience auth-param authorize-url token-url"},
 		{"Registry Entry", "source variant input input-file command-file allow-runtime-arguments"},
-		{"Stdio Server", "command env-file isolation local-files home files-node recovery"},
+		{"Stdio Server", "command env-file isolation local-files home files-node downloads recovery"},
 		{"Sandbox", "sandbox read write allow-host network-mode allow-partial require-sandbox"},
 		{"REST API", "tag method only except all set slashes operation max-result ref-root"},
 		{"Connection", "transport protocol-version session-mode request-timeout pool-size pool-overflow pool-timeout pool-keep-alive"},

@@ -165,6 +165,7 @@ var fieldHelp = map[string]string{
 	"adminapi.UpstreamSpec.Files":                "For stdio. keep (the default) retains each home and runs its process on the node that has the files. discard uses temporary homes and always fails over.",
 	"adminapi.UpstreamSpec.Home":                 "For stdio. node retains the home of an older server, which all users share. private confirms that the server starts without the files in that home.",
 	"adminapi.UpstreamSpec.FilesNode":            "For stdio, the node that already has the files which the server begins to keep; empty means the node of its shared process.",
+	"adminapi.UpstreamSpec.Downloads":            "For stdio, whether users can download their own files in the portal; empty means yes, unless the server has had a shared key or has a guardrail.",
 	"adminapi.UpstreamSpec.Package":              "npm:NAME@VERSION or pypi:NAME@VERSION. The nodes install it.",
 	"adminapi.UpstreamSpec.Extras":               "For a package from PyPI.",
 	"adminapi.UpstreamSpec.With":                 "For a package from PyPI, such as mcp<2.",

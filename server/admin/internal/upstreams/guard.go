@@ -70,6 +70,11 @@ func (h *Handlers) guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstream
 		return fault.New(fault.Forbidden, "permission denied: only a full administrator can run %s in the node's home", r.Alias).
 			WithHint("ask an administrator to make the change")
 	}
+	getsOtherKey := rerouted || change.Has(record.ClassIdentity)
+	if r.Downloads == record.DownloadsOn && (getsOtherKey || old.Downloads != record.DownloadsOn) {
+		return fault.New(fault.Forbidden, "permission denied: only a full administrator can turn on downloads for %s, or change its server or credential while they are on", r.Alias).
+			WithHint("ask an administrator to make the change, or return to the default with --unset downloads")
+	}
 	if old.Alias != "" && !rerouted && !change.Has(record.ClassIdentity) {
 		return nil
 	}

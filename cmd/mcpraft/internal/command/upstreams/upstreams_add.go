@@ -226,6 +226,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 		[]string{record.TransportHTTP, record.TransportSSE, record.TransportTCP, record.TransportWebSocket, record.TransportStdio, record.TransportClient}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("local-files", cobra.FixedCompletions([]string{record.FilesKeep, record.FilesDiscard}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("home", cobra.FixedCompletions([]string{adminapi.HomePrivate, adminapi.HomeNode}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("downloads", cobra.FixedCompletions([]string{record.DownloadsOn, record.DownloadsOff}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("balance", cobra.FixedCompletions([]string{record.BalanceURLs, record.BalanceDNS}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("protocol-version", cobra.FixedCompletions(
 		append(cli.Map(mcp.Versions(), func(v mcp.Version) string { return string(v) }), "auto"), cobra.ShellCompDirectiveNoFileComp))
@@ -252,6 +253,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.StringVar(&spec.Files, "local-files", spec.Files, "stdio: keep (homes persist, and a process stays on the node with its files, the default) or discard (homes are temporary, and processes always fail over)")
 	f.StringVar(&spec.Home, "home", spec.Home, "stdio: node (an older server stays in the home that it has, which all users share) or private (the default; confirms that it starts without the files there)")
 	f.StringVar(&spec.FilesNode, "files-node", spec.FilesNode, "stdio: `NODE` that already has the files which the server begins to keep (default: the node of its shared process)")
+	f.StringVar(&spec.Downloads, "downloads", spec.Downloads, "stdio: whether users can download their own files in the portal: on (requires a full administrator) or off (default: on, unless the server has had a shared key or has a guardrail)")
 	duration(&spec.RequestTimeout, "request-timeout", "timeout for each request to the server (default: the node's setting)")
 	f.Var(specSize{&spec.MaxResult}, "max-result", "REST: `SIZE` at which results are truncated, from 1KiB to 16MiB (default 64KiB)")
 	f.Lookup("max-result").DefValue = ""

@@ -103,7 +103,7 @@ export const server = {
 	initial: { transport: 'http', auth: 'none' },
 	advanced: 'Sessions, health checks, cache, TLS and more',
 	applies: Object.fromEntries([
-		...['recovery', 'require_sandbox', 'files', 'home', 'files_node'].map((key) => [key, (/** @type {any} */ v) => v.transport === 'stdio']),
+		...['recovery', 'require_sandbox', 'files', 'home', 'files_node', 'downloads'].map((key) => [key, (/** @type {any} */ v) => v.transport === 'stdio']),
 		...['secret_ref', 'fallback_urls', 'balance', 'weights', 'server_name', 'server_ca', 'client_credential'].map((key) => [key, isRemote]),
 		...['host_header', 'header_credential', 'identity_header', 'forward_headers'].map((key) => [key, (/** @type {any} */ v) => isRemote(v) && v.transport !== 'tcp']),
 		...['session_mode', 'protocol_version', 'event_webhooks'].map((key) => [key, (/** @type {any} */ v) => !isREST(v)]),

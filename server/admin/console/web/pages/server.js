@@ -155,6 +155,7 @@ function Settings({ server: u }) {
 		['Recovery', u.transport === 'stdio' && sentence(u.recovery || 'restart')],
 		['Files', u.transport === 'stdio' && sentence(u.files || 'not tracked')],
 		['Home', u.home === 'node' && 'The home of the node or the command, which all users share'],
+		['Downloads', u.files === 'keep' && sentence(u.downloads || 'on, unless the server has had a shared key or has a guardrail')],
 		['Last move', u.last_move && html`From ${u.last_move.from} to ${u.last_move.to}, <${Time} at=${u.last_move.at} />`],
 		['Required sandbox', u.transport === 'stdio' && sentence(u.require_sandbox || 'off')],
 		['Incompatible tools', u.withhold_incompatible ? 'Withheld' : 'Listed'],
