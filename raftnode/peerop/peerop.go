@@ -60,6 +60,8 @@ var (
 	UpstreamIdle      = row(303, shared)
 	UpstreamFollow    = row(433, forwarded)
 	UpstreamFiles     = row(434, shared)
+	HomeList          = row(437, transfers)
+	HomeRead          = row(438, transfers)
 	UpstreamHome      = row(439, shared)
 
 	HomeMove    = row(440, transfers)

@@ -27,7 +27,14 @@ func (up *upstream) openHome(ctx context.Context, k sessionKey, c *Caller, sl *s
 		owner.Holder = c.holder
 	}
 	home, err := files.Open(ctx, &up.rec, k.childSlot(), owner, command)
-	return home, up.homeError(k, sl, err)
+	if err != nil {
+		return nil, up.homeError(k, sl, err)
+	}
+	if err := home.RecordSharedKey(ctx, &up.rec, command); err != nil {
+		home.Close(ctx)
+		return nil, up.homeError(k, sl, err)
+	}
+	return home, nil
 }
 
 // homeProcess implements homes.Process.

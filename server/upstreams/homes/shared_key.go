@@ -1,0 +1,172 @@
+package homes
+
+import (
+	"context"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+)
+
+// RecordSharedKey commits record.Upstream.HadSharedKey if c gives a user's process a shared key. The process must not
+// start after an error.
+func (h *Home) RecordSharedKey(ctx context.Context, u *record.Upstream, c *process.Command) error {
+	if h == nil || h.dir == "" || h.id.Shared() {
+		return nil
+	}
+	needed, err := h.store.hasUnrecordedKey(ctx, u, c)
+	if err != nil || !needed {
+		return err
+	}
+	_, err = h.store.propose(ctx, h.id, &fsm.RecordSharedKey{Alias: u.Alias})
+	return err
+}
+
+func (s *Store) hasUnrecordedKey(ctx context.Context, u *record.Upstream, c *process.Command) (bool, error) {
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return false, err
+	}
+	defer view.Close()
+	if view.Meta().ClusterVersion < fsm.DownloadsSince { // such a home has no FirstUsed, so its past counts as unknown
+		return false, nil
+	}
+	stored, err := view.Upstream(0, u.Alias)
+	if err != nil {
+		return false, err
+	}
+	return !stored.HadSharedKey && hasSharedKey(view, u, c), nil
+}
+
+// keyRisk returns why a home of u can hold a copy of a shared key, or "".
+func (s *Store) keyRisk(ctx context.Context, view *fsm.View, u *record.Upstream, home *record.Files) string {
+	c, known := s.command(ctx, u)
+	switch {
+	case hasSharedKey(view, u, &c):
+		return "the server has a shared key, and your files can hold a copy"
+	case u.HadSharedKey:
+		return "the server has had a shared key, and your files can hold a copy"
+	case !known:
+		return "the node with your files cannot check whether the server has a shared key"
+	case home.FirstUsed < u.Created:
+		return "your files are older than the gateway's record of the server's shared keys, and can hold a copy"
+	}
+	return ""
+}
+
+// hasSharedKey reports whether the processes of u can get a secret that is not their user's own.
+func hasSharedKey(view *fsm.View, u *record.Upstream, c *process.Command) bool {
+	for _, reference := range u.References() {
+		credential, err := view.Credential(0, reference.Name)
+		if err != nil || !credential.Login.Personal {
+			return true
+		}
+	}
+	return commandHasKey(c)
+}
+
+// commandHasKey reports whether c can hold a secret other than a personal key. A variable counts as a secret unless
+// it is evidently a setting.
+func commandHasKey(c *process.Command) bool {
+	if len(c.EnvFiles) > 0 {
+		return true
+	}
+	env := make(map[string]string)
+	for _, name := range c.Pass {
+		value := os.Getenv(name)
+		if !plainVariable.MatchString(name) && value != "" && !isLocation(value) {
+			return true
+		}
+		env[name] = value
+	}
+	for _, variable := range c.Env {
+		name, value, _ := strings.Cut(variable, "=")
+		env[name] = value
+	}
+	args := c.Args
+	if c.Template != nil { // the filled values can contain the personal key
+		args = c.Template.Args
+		maps.Copy(env, c.Template.Env)
+	}
+	delete(env, c.PersonalEnv)
+
+	personal := "${" + c.PersonalEnv + "}"
+	for name, value := range env {
+		if !strings.Contains(value, personal) && !isSetting(name, value) {
+			return true
+		}
+	}
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if strings.Contains(arg, personal) {
+			args[i] = ""
+		}
+	}
+	return argumentsHaveKey(args)
+}
+
+var (
+	// plainVariable matches the names of variables that describe the machine.
+	plainVariable = regexp.MustCompile(`^(?i:PATH|HOME|USER|LANG|LC_\w+|TZ|TERM|NO_PROXY)$`)
+
+	// plainValue matches a short word or number, such as debug or 8080.
+	plainValue = regexp.MustCompile(`^([A-Za-z_-]{1,12}|\d{1,5})$`)
+
+	// fileSuffix matches the end of a name such as API_KEY_FILE.
+	fileSuffix = regexp.MustCompile(`(?i)[_-](file|path)$`)
+)
+
+func isSetting(name, value string) bool {
+	switch {
+	case value == "" || plainVariable.MatchString(name):
+		return true
+	case looksSecret(name, value):
+		return false
+	}
+	return isLocation(value) || plainValue.MatchString(value) || redact.IsSetting(name, value)
+}
+
+func argumentsHaveKey(args []string) bool {
+	flag := ""
+	for _, arg := range args {
+		name, value := flag, arg
+		flag = ""
+		if strings.HasPrefix(arg, "-") {
+			var hasValue bool
+			name, value, hasValue = strings.Cut(arg, "=")
+			if !hasValue {
+				flag = arg
+			}
+		}
+		if value != "" && (name == "--env-file" || looksSecret(name, value)) {
+			return true
+		}
+	}
+	return false
+}
+
+// looksSecret reports whether the value of a variable or a flag is a secret, or names a file with a secret.
+func looksSecret(name, value string) bool {
+	hasSecretName := redact.IsSecret(fileSuffix.ReplaceAllString(name, ""), value)
+	containsSecret := redact.Text(value) != value || isURL(value) && len(redact.URLSecrets(value)) > 0
+	return hasSecretName || containsSecret || !isLocation(value) && redact.LooksRandom(value)
+}
+
+func isLocation(value string) bool {
+	for _, prefix := range []string{"/", "./", "${HOME}", confine.HomeMarker} {
+		if strings.HasPrefix(value, prefix) {
+			return true
+		}
+	}
+	return isURL(value)
+}
+
+func isURL(value string) bool { return strings.Contains(value, "://") }
