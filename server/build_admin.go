@@ -93,6 +93,10 @@ func (n portalNode) Approver(credentials string, q *exchange.Request) portal.App
 
 func (n portalNode) ConsoleLink(id string) string { return n.s.consoleLink(id) }
 
+func (n portalNode) Files() portal.Files {
+	return portal.Files{Homes: n.s.homeBrowser, Guardrails: n.s.guardrails, Audit: n.s.audit}
+}
+
 func (n portalNode) CallsOf(ctx context.Context, view *fsm.View, user record.Principal, heldSince record.LogTime) (audit.OwnCalls, error) {
 	return n.s.auditReader.CallsOf(ctx, view, user, heldSince)
 }

@@ -60,6 +60,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		Logger:       s.log,
 	})
 	s.homeArchiver = homearchive.New(s.node, s.homes, s.auth.Keys(), homearchive.Config{Self: s.c.Node.Node, Actor: self, Store: s.c.Backup.Store, Logger: s.log})
+	s.homeBrowser = homes.NewBrowser(s.homes)
 	s.placement = placement.New(s.node, s.isOnlyMember, placement.Config{Self: s.c.Node.Node, Process: s.node.Status().Process, Actor: self, Logger: s.log})
 	denied := func(alias string, user record.Principal, h upstream.HostUse) {
 		s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)

@@ -97,6 +97,7 @@ type dataPlane struct {
 	placement       *placement.Placement
 	homes           *homes.Store
 	homeArchiver    *homearchive.Archiver
+	homeBrowser     *homes.Browser
 	leavers         *leavers.Stopper
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams

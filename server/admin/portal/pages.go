@@ -1,6 +1,6 @@
 // Package portal serves the pages on the MCP port. In the portal, at /connections, users find and
-// install servers, connect their accounts, review their calls and decide approvals. At /authorize, they
-// sign MCP clients in. Create the pages with [New], and pass requests to [Pages.Serve].
+// install servers, connect their accounts, review their calls, download their files and decide approvals. At
+// /authorize, they sign MCP clients in. Create the pages with [New], and pass requests to [Pages.Serve].
 //
 // The pages have no scripts. All state of a sign-in or login is in sealed cookies, so each step can
 // reach another node. A link to a page contains no identity: a connection always belongs to the user
@@ -73,6 +73,8 @@ type Pages struct {
 	base     string // root, behind the prefix of the public URL
 	origins  *http.CrossOriginProtection
 	cookies  signin.Cookies
+
+	transfers transferLimit
 }
 
 // A Replica is the state of a node, with the time by which its records expire.
@@ -98,12 +100,14 @@ type visit struct {
 	w       http.ResponseWriter
 	r       *http.Request
 	request *exchange.Request
+	untimed context.Context // of the request, without requestTimeout
 
 	session session
-	caller  exchange.Caller // zero until signedIn succeeds
-	retry   string          // the page that an error links to, relative to root, or ""
-	cancel  string          // the URL with which an error page returns to the MCP client, or ""
-	synced  bool            // see read
+	caller  exchange.Caller  // zero until signedIn succeeds
+	blocked *exchange.Caller // set instead of caller if the user is known, but denied
+	retry   string           // the page that an error links to, relative to root, or ""
+	cancel  string           // the URL with which an error page returns to the MCP client, or ""
+	synced  bool             // see read
 }
 
 // Serve serves a request. path is its path without the prefix of the public URL, and q has its ID and
@@ -112,7 +116,7 @@ func (p *Pages) Serve(w http.ResponseWriter, r *http.Request, path string, q *ex
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	v := &visit{Pages: p, w: w, r: r.WithContext(ctx), request: q}
+	v := &visit{Pages: p, w: w, r: r.WithContext(ctx), request: q, untimed: r.Context()}
 	setSecurityHeaders(w.Header())
 	if err := v.route(strings.TrimSuffix(path, "/")); err != nil {
 		v.fail(err)
@@ -142,6 +146,8 @@ func (v *visit) route(path string) error {
 		return v.authorize()
 	case portalPath.MatchString(relative):
 		return v.servePortal(relative)
+	case get && strings.HasPrefix(relative, downloadPrefix):
+		return v.serveDownload(strings.TrimPrefix(relative, downloadPrefix))
 	case alias == "-":
 		return v.routeSignIn(action)
 	case get && action == "":

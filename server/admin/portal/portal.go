@@ -25,6 +25,8 @@ type Node interface {
 	CallsOf(ctx context.Context, view *fsm.View, user record.Principal, heldSince record.LogTime) (audit.OwnCalls, error)
 	// UpstreamStates returns upstreams with the health that administrators see.
 	UpstreamStates(ctx context.Context, view *fsm.View, aliases []string) ([]adminapi.Upstream, error)
+	// Files returns the parts that list and download the files of users.
+	Files() Files
 }
 
 // The tabs of the portal. Each is at /connections/-/TAB, which cannot collide with an upstream's page.
@@ -32,13 +34,14 @@ const (
 	serversTab   = "servers"
 	connectTab   = "connect"
 	activityTab  = "activity"
+	filesTab     = "files"
 	approvalsTab = "approvals"
 )
 
 // portalPath matches the pages of the portal, relative to root. A sign-in can return to them.
-var portalPath = regexp.MustCompile(`^-/(servers|activity|connect(/(server|listing)/[\w-]{1,63})?|approvals(/a-\d{1,20})?)$`)
+var portalPath = regexp.MustCompile(`^-/(servers|activity|files(/[a-z0-9-]{1,16})?|connect(/(server|listing)/[\w-]{1,63})?|approvals(/a-\d{1,20})?)$`)
 
-// A portal is the data of portal.html. Exactly one of its last four fields is set.
+// A portal is the data of portal.html. Exactly one of its last five fields is set.
 type portal struct {
 	Tab     string
 	Awaited []string // IDs of the approvals that wait for the user
@@ -48,6 +51,7 @@ type portal struct {
 	Directory *directory
 	Install   *installation
 	Activity  *activity
+	Files     *folder
 	Approvals *approvals
 }
 
@@ -91,11 +95,16 @@ func (v *visit) showTab(tab, item string) error {
 		err = v.fillConnect(&p, item)
 	case activityTab:
 		err = v.fillActivity(&p)
+	case filesTab:
+		err = v.fillFiles(&p, item)
 	case approvalsTab:
 		err = v.fillApprovals(&p, item)
 	}
 	if err != nil {
 		return err
+	}
+	if files := p.Portal.Files; files != nil {
+		return v.render(files.status, p)
 	}
 	return v.render(http.StatusOK, p)
 }

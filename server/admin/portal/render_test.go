@@ -36,8 +36,12 @@ func pagesWith(text string) map[string]page {
 		}}},
 		"activity":  {Portal: &portal{Activity: &activity{Incomplete: true, Calls: []pastCall{{text, text, text, text, text, status}}}}},
 		"approvals": {Portal: &portal{Awaited: []string{text}, Approvals: &approvals{Calls: held, Own: held}}},
-		"console":   {Approval: text, Console: text},
-		"no role":   {NoRole: true, Pending: text},
+		"files": {Portal: &portal{Files: &folder{Trail: []link{to}, First: text, Next: text, Rows: []fileRow{
+			{Name: text, Open: text}, {Name: text, Size: text, Modified: text, Download: text}, {Name: text},
+		}}}},
+		"no files": {Portal: &portal{Files: &folder{Problem: text, Hint: text}}},
+		"console":  {Approval: text, Console: text},
+		"no role":  {NoRole: true, Pending: text},
 		"consent": {Consent: &consent{
 			Client: text, Publisher: text, Returns: text, Server: text, Resource: text, Scopes: []string{text}, Issuers: []string{text}, CSRF: text,
 		}},

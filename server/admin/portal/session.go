@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/identity/signin"
 )
 
@@ -41,23 +42,36 @@ func (v *visit) signedIn() (bool, error) {
 }
 
 func (v *visit) authenticate(credentials, start string) error {
-	caller, err := v.auth.Authenticate(v.r.Context(), "", credentials, "/mcp")
-	if err == nil {
-		err = v.auth.CheckSession(v.r.Context(), &caller, start)
+	caller, err := v.identify(credentials, start)
+	if fault.Of(err) == fault.Forbidden && caller.Principal.Subject != "" {
+		v.blocked = &caller
 	}
-	if err == nil && caller.Delegated {
-		err = fault.New(fault.Unauthenticated, "someone else created this API token for its user, so it cannot reach the user's accounts").
+	if err != nil {
+		return err
+	}
+	v.caller = caller
+	v.gateway.CountToken(caller.Token)
+	return nil
+}
+
+// identify returns the user of a session. With an error, the result only names a user who is denied.
+func (v *visit) identify(credentials, start string) (exchange.Caller, error) {
+	caller, err := v.auth.Authenticate(v.r.Context(), "", credentials, "/mcp")
+	if err != nil {
+		return caller, err
+	}
+	if err := v.auth.CheckSession(v.r.Context(), &caller, start); err != nil {
+		return caller, err
+	}
+	if caller.Delegated {
+		return caller, fault.New(fault.Unauthenticated, "someone else created this API token for its user, so it cannot reach the user's accounts").
 			WithHint("sign in as yourself")
 	}
-	if err == nil && caller.SignedIn { // a client must not replace the user's accounts or revoke other clients
-		err = fault.New(fault.Unauthenticated, "this token was issued to a client, so it cannot manage the user's accounts").
+	if caller.SignedIn { // a client must not replace the user's accounts or revoke other clients
+		return caller, fault.New(fault.Unauthenticated, "this token was issued to a client, so it cannot manage the user's accounts").
 			WithHint("sign in with your identity provider")
 	}
-	if err == nil {
-		v.caller = caller
-		v.gateway.CountToken(caller.Token)
-	}
-	return err
+	return caller, nil
 }
 
 // checkForm rejects a form that did not come from a page of this session.

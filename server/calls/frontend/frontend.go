@@ -543,6 +543,9 @@ type recorder struct {
 	status int
 }
 
+// Unwrap lets a handler extend its write deadline.
+func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
+
 func (r *recorder) WriteHeader(status int) {
 	r.status = status
 	r.ResponseWriter.WriteHeader(status)

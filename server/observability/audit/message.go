@@ -278,8 +278,13 @@ func (l *Log) Before(ctx context.Context, m *exchange.Message) error {
 		l.running.add(running)
 		return nil
 	}
-	n := running.rawEvent
-	n.saved, n.required = make(chan error, 1), true
+	return l.saveAhead(ctx, running.rawEvent)
+}
+
+// saveAhead returns nil once the event of n is on disk.
+func (l *Log) saveAhead(ctx context.Context, n rawEvent) error {
+	n.saved = make(chan error, 1)
+	n.required = true
 	if !l.queue.put(&n) {
 		return notRecordedError("%d events are waiting to be written to disk", maxWaiting)
 	}
