@@ -59,6 +59,7 @@ var fixtures = []fixture{
 	{match: `[ /',](demo)(?:\b|__)`, script: `mcpraft upstreams add demo http://$DEMO/mcp --wait 1m`},
 	{match: `( add)?[ /',](browser|crm|docs|files|legacy|search|tracker|wiki)(?:[ /',]|__|$)`, script: `[ "$1" ] || upstream $2`},
 	{match: `upstreams (?:set github|(?:logs|restart|show) files)`, script: `mcpraft upstreams rm files; mcpraft upstreams add files -- npx; mcpraft upstreams add github --env LOG_LEVEL=info -- npx`},
+	{match: `upstreams set notes --downloads`, script: `mcpraft upstreams add notes -- npx`},
 	{match: `(?:upstreams log(?:in|out)|connections rm) (notion|desk)`, script: `upstream $1 --personal-key X-Api-Key`},
 	{match: `"kind":"upstream","name":"(\w+)".*--patch`, script: `upstream $1`},
 	{match: `upstreams set shop --openapi`, script: `mcpraft upstreams add shop http://$SAMPLE/v2 --openapi shop.yaml`},
