@@ -66,7 +66,7 @@ let lastResponse = 0;
  * waits until this node has applied the change. It repeats a write while the node runs its trial.
  * @param {string} method
  * @param {string} route such as /v1/status
- * @param {{query?: Record<string, unknown>, body?: unknown, revision?: number, moveCredentials?: boolean, signal?: AbortSignal}} [options] revision sets If-Match
+ * @param {{query?: Record<string, unknown>, body?: unknown, revision?: number, moveCredentials?: boolean, signal?: AbortSignal, onStep?: (step: string) => void}} [options] revision sets If-Match, and onStep receives the progress of a long operation
  * @returns {Promise<any>}
  */
 export async function call(method, route, options = {}) {
@@ -106,7 +106,7 @@ async function send(method, route, options) {
 	let response, text;
 	try {
 		response = await fetch(url, { method, headers, body: JSON.stringify(options.body), signal });
-		text = await response.text();
+		text = options.onStep ? await followSteps(response, options.onStep) : await response.text();
 	} catch (error) {
 		throw options.signal?.aborted ? error : noResponse(sent, isRead);
 	}
@@ -123,6 +123,20 @@ async function send(method, route, options) {
 	const result = type === 'application/x-ndjson' ? resultOfStream(text) : text && parse(text);
 	learnNames(result?.names);
 	return result;
+}
+
+/** followSteps reports the progress lines of a response, and returns its last line. @param {Response} response @param {(step: string) => void} onStep */
+async function followSteps(response, onStep) {
+	const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+	let text = '';
+	for (;;) {
+		const { value, done } = await reader.read();
+		if (done) return text;
+		const lines = (text + value).split(/(?<=\n)/);
+		text = lines.at(-1);
+		const line = lines.findLast((candidate) => candidate.startsWith('{"bytes":') && candidate.endsWith('\n'));
+		if (line) onStep(JSON.parse(line).step ?? '');
+	}
 }
 
 /** noResponse marks the node as unreachable, unless it has responded to another request since. @param {number} sent @param {boolean} isRead */

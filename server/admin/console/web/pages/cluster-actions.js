@@ -1,7 +1,10 @@
 // The actions that change the cluster's membership and leadership.
 import { call, path } from '../lib/api.js';
-import { command } from '../lib/format.js';
+import { command, plural, sentence } from '../lib/format.js';
+import { html } from '../lib/html.js';
 import { href } from '../lib/route.js';
+import { store, useStore } from '../lib/store.js';
+import { Banner } from '../ui/basics.js';
 import { confirm } from '../ui/dialog.js';
 
 /** @typedef {import('../ui/actions.js').Action} Action */
@@ -27,6 +30,45 @@ export const transferAction = (status, to) => ({ label: to ? 'Transfer leadershi
 	done: to ? `Leadership transferred to ${to}.` : 'Leadership transferred.',
 }) });
 
+/** Progress shows the current step of a removal. @param {{of: import('../lib/store.js').Store<string>}} props */
+function Progress({ of }) {
+	const step = useStore(of);
+	return step && html`<${Banner} icon="clock" role="status" title="${sentence(step)}.">Keep this page open. If you close it, the node remains a member.<//>`;
+}
+
+/** removeNode moves a node's homes, and removes the node. @param {string} node @param {boolean} retire @param {(step: string) => void} onStep */
+async function removeNode(node, retire, onStep) {
+	try {
+		const result = await call('POST', path`/v1/cluster/members/${node}/decommission`, { body: { retire }, onStep });
+		if (result.remaining_files) {
+			result.warnings = [`Keep the disk of ${node}, which still has files. To list them, run: ${command('mcpraft', 'upstreams', 'files', '--node', node)}`];
+		}
+		return result;
+	} finally {
+		onStep('');
+	}
+}
+
+/** @param {string} node @returns {Action} */
+function removeAction(node) {
+	const run = () => {
+		const step = store('');
+		confirm({
+			title: `Remove node ${node}?`,
+			text: `The homes of stdio servers move to the other nodes first. The removal is permanent. ${node} can join again only with an empty data directory.`,
+			details: html`<${Progress} of=${step} />`,
+			fields: [{ name: 'certificates', label: 'Certificates', options: [{ value: 'keep', label: 'Leave them valid' }, { value: 'revoke', label: 'Revoke them' }] }],
+			danger: true,
+			typeName: node,
+			button: 'Remove node',
+			command: ({ certificates }) => command('mcpraft', 'cluster', 'remove', node, certificates === 'revoke' && '--retire'),
+			run: ({ certificates }) => removeNode(node, certificates === 'revoke', step.set),
+			done: ({ homes }) => (homes ? `Node ${node} removed, and ${plural(homes, 'home')} moved.` : `Node ${node} removed.`),
+		});
+	};
+	return { label: 'Remove', icon: 'trash', danger: true, needs: 'members.remove', run };
+}
+
 /** nodeActions returns the actions for one node. @param {API.MemberStatus} member @param {API.ClusterStatus} status @returns {(Action | false)[]} */
 export function nodeActions({ node, voter, state }, status) {
 	const route = path`/v1/cluster/members/${node}`;
@@ -42,9 +84,6 @@ export function nodeActions({ node, voter, state }, status) {
 			title: `Demote ${node} to non-voter?`, text: `${node} retains its data and continues to serve requests. It does not vote until you promote it.`,
 			button: 'Demote node', command: line('demote'), run: () => call('POST', `${route}/demote`), done: `${node} is now a non-voter.`,
 		}) },
-		{ label: 'Remove', icon: 'trash', danger: true, needs: 'members.remove', run: () => confirm({
-			title: `Remove node ${node}?`, text: `The removal is permanent. ${node} can join again only with an empty data directory.`, danger: true, typeName: node,
-			button: 'Remove node', command: line('remove'), run: () => call('DELETE', route), done: `Node ${node} removed.`,
-		}) },
+		removeAction(node),
 	];
 }

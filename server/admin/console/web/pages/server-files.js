@@ -4,7 +4,7 @@ import { can, path } from '../lib/api.js';
 import { usePages } from '../lib/data.js';
 import { bytes, command, plain, plural, userName } from '../lib/format.js';
 import { href } from '../lib/route.js';
-import { Badge, Card } from '../ui/basics.js';
+import { Badge, Card, Time } from '../ui/basics.js';
 import { Empty, Loaded } from '../ui/page.js';
 import { Pager, Table } from '../ui/table.js';
 
@@ -14,6 +14,7 @@ const states = {
 	unavailable: ['bad', 'Node unavailable'],
 	missing: ['bad', 'Missing'],
 	stranded: ['bad', 'Apart from the shared files'],
+	moving: ['warn', 'Moving'],
 	unused: ['off', 'Unused copy'],
 };
 
@@ -25,6 +26,13 @@ const placeColumns = [
 	{ title: 'Node', cell: (f) => html`<a href=${href('cluster', f.node)}>${f.node}</a>` },
 	{ title: 'Status', cell: (f) => html`<${Badge} tone=${states[f.state]?.[0] ?? 'warn'}>${states[f.state]?.[1] ?? plain(f.state)}<//>` },
 ];
+
+/** @param {API.Files} f */
+function archiveCell(f) {
+	if (f.replaced) return 'Replaced by an archive, which can be older';
+	if (f.state === 'unused') return '–';
+	return f.archived ? html`<${Time} at=${f.archived} />` : 'None';
+}
 
 /** @param {API.Upstream} u */
 function emptyText(u) {
@@ -42,11 +50,12 @@ export function Files({ server: u }) {
 		]} /><//>`;
 	}
 	return html`<${Loaded} of=${list} what="files">${({ items }) => (!items.length && !list.previous ? empty
-		: html`<${Card} footer=${html`<span class="muted grow">Backups exclude these files. To move or discard them, see <code>${command('mcpraft', 'upstreams', 'files', '--help')}</code></span><${Pager} of=${list} />`}>
+		: html`<${Card} footer=${html`<span class="muted grow">Backups include the homes, but no other paths. To move, restore or discard files, see <code>${command('mcpraft', 'upstreams', 'files', '--help')}</code></span><${Pager} of=${list} />`}>
 			<${Table} label="Files" items=${items} id=${(f) => `${f.id} ${f.node}`} columns=${[
 				{ title: 'User', style: 'text', cell: (f) => html`<b>${f.user ? userName(f.user) : 'All users'}</b>${holderLabels[f.holder ?? '']}` },
 				...placeColumns,
 				{ title: 'Size', style: 'num', cell: (f) => (f.bytes === undefined ? '–' : bytes(f.bytes)) },
+				{ title: 'Latest archive', cell: archiveCell },
 				{ title: 'Paths', style: 'text wide', cell: (f) => [f.home, ...f.paths ?? []].filter(Boolean).map((name) => html`<div><code>${plain(name)}</code></div>`) },
 			]} /><//>`)}<//>`;
 }
