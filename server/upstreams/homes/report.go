@@ -235,6 +235,7 @@ func (s *Store) accept(ctx context.Context, f *record.Files, keepHolder bool) er
 	if err == nil && keepHolder && previous.Version != 0 {
 		m.Received = m.Created
 		m.Created = previous.Created
+		m.Archived = previous.Archived
 	}
 	return m.write(home)
 }

@@ -243,6 +243,8 @@ func (h *Handlers) listFiles(ctx context.Context, c *operation.Call, r *adminapi
 	return page, info, nil
 }
 
+func (s *fileFilter) namesUser() bool { return s.id != "" || s.user != record.Principal{} }
+
 // copyQuery returns the query for the copies that s selects.
 func (s *fileFilter) copyQuery() *homes.CopyQuery { return &homes.CopyQuery{User: s.user, Owner: s.id} }
 

@@ -75,7 +75,7 @@ func (j *filesJob) findCopies(ctx context.Context, onlyUnused bool) ([]record.Fi
 		}
 	}
 	query := j.filter.copyQuery()
-	query.Markers = !onlyUnused && j.filter.node == ""
+	query.Markers = !onlyUnused && j.filter.namesUser()
 	for _, node := range j.memberNames() {
 		if j.filter.node != "" && j.filter.node != node {
 			continue

@@ -73,8 +73,7 @@ func (j *filesJob) useCopy(ctx context.Context, f *record.Files, to string) erro
 	}
 
 	// A repeated move also selects the homes that have arrived. Only a request for one user passes a home on.
-	namesUser := j.filter.id != "" || j.filter.user != record.Principal{}
-	q.KeepHolder = j.transfers && f.Node == to && !namesUser
+	q.KeepHolder = j.transfers && f.Node == to && !j.filter.namesUser()
 	q.Accept = f
 	target, err := j.query(ctx, to, q)
 	if err != nil {

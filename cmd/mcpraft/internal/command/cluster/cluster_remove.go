@@ -94,6 +94,9 @@ func (r *removal) run(ctx context.Context, c *adminapi.Client) error {
 	if err != nil {
 		return err
 	}
+	if result.Remaining != nil {
+		r.a.LearnIssuerNames(ctx, c)
+	}
 	if err := r.a.Show(result, func(p *cli.Page) { r.show(p, result) }); err != nil {
 		return err
 	}
