@@ -53,7 +53,7 @@ func TestFilesAreServedOrReported(t *testing.T) {
 	first := home()
 	at := c.Index(first.Node)
 	next := c.Nodes[(at+1)%3]
-	for _, command := range []string{"upstreams rm notes", "upstreams set notes --isolation shared", "upstreams set notes --recovery relocate", "cluster remove --yes " + first.Node} {
+	for _, command := range []string{"upstreams rm notes", "upstreams set notes --isolation shared", "upstreams set notes --recovery relocate"} {
 		c.Says(5, command, "upstreams files")
 	}
 
@@ -64,6 +64,7 @@ func TestFilesAreServedOrReported(t *testing.T) {
 	if stdout, _, _ := c.Run("status"); !strings.Contains(stdout, "are on "+first.Node+", which is unavailable") {
 		t.Errorf("status omits the files:\n%s", stdout)
 	}
+	c.Says(5, "cluster remove --yes "+first.Node, "upstreams files --node "+first.Node+" --restore")
 	if _, stderr, code := c.Run("upstreams", "files", "--node", first.Node, "--to", next.ID); code == 0 || !strings.Contains(stderr, "copy the files there first") {
 		t.Errorf("a move without a copy ended with %d: %s", code, stderr)
 	}
