@@ -87,19 +87,19 @@ func TestThePortalDecidesApprovalsLikeTheAdminAPI(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c, _ := logintest.StartSignInCluster(t, "mcp.approval_hold=100ms")
 		c.AddOpen("billing")
-		c.AddOpen("files")
+		c.AddOpen("drive")
 		editor := c.RegisterClient("Editor")
 		ann, bob, eve, script := editor.SignIn("ann"), editor.SignIn("bob"), editor.SignIn("eve"), c.User("script")
 		c.MustAll(
 			"guardrails put refunds --on server/billing --action approve",
-			"guardrails put deletes --on server/files --action approve --by self",
+			"guardrails put deletes --on server/drive --action approve --by self",
 			"auth roles put approver --permissions approvals.* --on billing__*",
 			"auth grant approver "+logintest.CorpID("ann"), "auth grant approver "+logintest.CorpID("bob"),
 		)
 		link := c.URL + "/connections/-/approvals/"
 		ann.Settles(t, "billing", "a-1")
-		ann.Settles(t, "files", link+"a-2")
-		script.Settles(t, "files", "only in a client that supports elicitation")
+		ann.Settles(t, "drive", link+"a-2")
+		script.Settles(t, "drive", "only in a client that supports elicitation")
 		allow := func(u *logintest.User, id string, phrases ...string) {
 			t.Helper()
 			var held struct{ Binding string }
@@ -122,7 +122,7 @@ func TestThePortalDecidesApprovalsLikeTheAdminAPI(t *testing.T) {
 		wantPage(t, p, err, "An API token cannot confirm", "!Allow once")
 		allow(script, "a-3", "for MCP only") // a model can hold this token
 
-		form := wantPortalPage(bob.User, t, "approvals", "1 call waiting", "billing__whoami", "refunds", "!files")
+		form := wantPortalPage(bob.User, t, "approvals", "1 call waiting", "billing__whoami", "refunds", "!drive")
 		p, err = bob.Submit(form, "decision", "allow", "csrf", "wrong")
 		wantPage(t, p, err, "belongs to an earlier sign-in")
 		p, err = bob.Submit(form, "decision", "allow", "binding", strings.Repeat("1", 32))
@@ -136,9 +136,9 @@ func TestThePortalDecidesApprovalsLikeTheAdminAPI(t *testing.T) {
 		phone := c.UserWith("ann", "") // signs in on the way to the link
 		const signIn = "signin?issuer=corp&server=-%2Fapprovals%2Fa-2"
 		wantPortalPage(phone, t, "approvals/a-2", html.EscapeString(signIn), "API token")
-		p, err = phone.Submit(wantPortalPage(phone, t, signIn, "files__whoami"), "decision", "deny", "reason", "wrong file")
+		p, err = phone.Submit(wantPortalPage(phone, t, signIn, "drive__whoami"), "decision", "deny", "reason", "wrong file")
 		wantPage(t, p, err, "Denied", "wrong file")
-		ann.Wants(t, "files", "wrong file")
+		ann.Wants(t, "drive", "wrong file")
 	})
 }
 

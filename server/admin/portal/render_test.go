@@ -37,7 +37,9 @@ func pagesWith(text string) map[string]page {
 		"activity":  {Portal: &portal{Activity: &activity{Incomplete: true, Calls: []pastCall{{text, text, text, text, text, status}}}}},
 		"approvals": {Portal: &portal{Awaited: []string{text}, Approvals: &approvals{Calls: held, Own: held}}},
 		"files": {Portal: &portal{Files: &folder{Trail: []link{to}, First: text, Next: text, Rows: []fileRow{
-			{Name: text, Open: text}, {Name: text, Size: text, Modified: text, Download: text}, {Name: text},
+			{Name: text, Icon: "folder", Open: text},
+			{Name: text, Icon: "file", Size: text, Modified: text, Download: text},
+			{Name: text, Icon: "off"},
 		}}}},
 		"no files": {Portal: &portal{Files: &folder{Problem: text, Hint: text}}},
 		"console":  {Approval: text, Console: text},
