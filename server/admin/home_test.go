@@ -93,8 +93,6 @@ func TestOlderServerLeavesItsHomeOnlyOnRequest(t *testing.T) {
 		w.rejects(http.MethodPatch, notesPath, patch, oldHome)
 	}
 	w.rejects(http.MethodPatch, notesPath, `{"recovery":"relocate"}`, "lacks its files")
-	w.rejects(http.MethodDelete, notesPath, "", oldHome)
-	w.rejects(http.MethodDelete, notesPath+"?credentials=true", "", oldHome)
 	w.rejects(http.MethodPost, "/v1/apply", notesDocument(`"command":"notebook","session_mode":"per_principal"`), oldHome)
 	w.rejects(http.MethodPost, "/v1/apply", notesDocument(`"command":"notebook","session_mode":"shared","files":"keep"`), oldHome)
 
@@ -106,6 +104,10 @@ func TestOlderServerLeavesItsHomeOnlyOnRequest(t *testing.T) {
 	if u := w.upstream("notes"); u.UsesNodeHome() || u.Files != record.FilesKeep || w.boundNode() != "" {
 		t.Errorf("the users have no private homes on any node: %+v", u)
 	}
+}
+
+func TestOlderServerCanBeRemoved(t *testing.T) {
+	newHomeWorld(t, "notebook").send(http.MethodDelete, notesPath, "")
 }
 
 func TestOlderServerStaysWithItsFiles(t *testing.T) {

@@ -64,34 +64,6 @@ func (h *Handlers) checkHome(ctx context.Context, c *operation.Call, r *adminapi
 	return err
 }
 
-// checkHomeOfRemoval rejects the removal of an upstream with untracked files, if adding it again would give it
-// another home.
-func (h *Handlers) checkHomeOfRemoval(ctx context.Context, c *operation.Call, alias string) error {
-	if err := record.ValidAlias(alias); err != nil {
-		return err
-	}
-	change, err := h.newHomeChange(ctx, c, alias)
-	if err != nil {
-		return err
-	}
-	defer change.view.Close()
-	if !change.old.HasUntrackedFiles() {
-		return nil
-	}
-	change.next = new(*change.old)
-	change.next.Files = record.FilesKeep
-	if err := change.locate(ctx); err != nil {
-		return err
-	}
-	lost := change.lostHomes()
-	if lost == "" {
-		return nil
-	}
-	return fault.New(fault.Conflict, "cannot remove upstream %s: it can have data in %s, which it would not find if it is added again", alias, lost).
-		WithHint("to stop it and retain the data, run: mcpraft upstreams disable %s; to give up the data, first run: "+
-			"mcpraft upstreams set %[1]s --home private --local-files discard%s", alias, change.forceFlag())
-}
-
 // newHomeChange reads the stored upstream. The caller must close the view.
 func (h *Handlers) newHomeChange(ctx context.Context, c *operation.Call, alias string) (*homeChange, error) {
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)

@@ -26,9 +26,6 @@ func (h *Handlers) withOwnRemoval(k *objects.Kind) *objects.Kind {
 
 func (h *Handlers) removeUpstream(ctx context.Context, c *operation.Call, r *adminapi.RemoveUpstreamRequest) (adminapi.Receipt, adminapi.Info, error) {
 	if !r.Credentials {
-		if err := h.checkHomeOfRemoval(ctx, c, r.Alias); err != nil {
-			return adminapi.Receipt{}, adminapi.Info{}, err
-		}
 		return c.WriteUnversioned(ctx, r.WriteOptions, r, &fsm.RemoveUpstream{Alias: r.Alias, IfRevision: r.IfMatch})
 	}
 	outcome, info, err := h.transact(ctx, c, r.WriteOptions, r, func(p *objects.Planner) error { return planRemoval(p, r) })
