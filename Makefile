@@ -239,6 +239,8 @@ jepsen-smoke: ## inject a few faults once each and verify that each took effect;
 	rm -rf bin/jepsen-smoke
 	$(JEPSEN) selftest --hold 3s --quiet 2s --out bin/jepsen-smoke $(if $(JEPSEN_ROOT),--archive $(JEPSEN_ROOT),--network proxies) \
 	  --faults kill-leader,isolate-leader-one-way,split,pause,upstream-garbage,transfer,disk-full,fill-home,leak-threads,power-loss-all,clock-jump
+	$(JEPSEN) selftest --hold 5s --quiet 2s --out bin/jepsen-smoke/homes --network proxies --failpoints --workloads files \
+	  --faults move-homes,crash-in-move
 
 .PHONY: vet
 vet: ## run go vet on all code with and without failpoints, and check that go fix would change nothing

@@ -171,6 +171,11 @@ func All() []Mutant {
 			Workloads: []string{"files"}, Faults: []string{"isolate-leader", "split"}, Hold: 15 * time.Second, Claim: "files-kept",
 		},
 		{
+			Name: "move-while-writing", About: "a home moves while its process still receives calls",
+			file: "server/upstreams/homes/move.go", old: "s.stopProcesses(ctx, t.ID); err", new: "ctx.Err(); err",
+			Workloads: []string{"files"}, Faults: []string{"move-homes"}, Claim: "files-kept",
+		},
+		{
 			Name: "simulated-log-not-synced", Simulated: true, About: "the log of the simulation acknowledges a write that it has not synced",
 			file: "test/sim/simstore/store.go",
 			old:  "	if err := s.file.Sync(); err != nil {\n		return err\n	}\n	return s.apply(body)\n", new: "	return s.apply(body)\n",

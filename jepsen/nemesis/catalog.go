@@ -49,6 +49,9 @@ func All() []Fault {
 		{history.FillHome, "one user's stdio server fills the disk of its node", needSmall, (*Nemesis).fillHome},
 		{history.LeakThreads, "one user's stdio server leaks threads while its node has a limit on tasks", needCgroup, (*Nemesis).leakThreads},
 
+		{"move-homes", "the homes of stdio servers move from node to node while their users write", needFiles, (*Nemesis).moveHomes},
+		{"crash-in-move", "a node ends at one step of the move of a home", needFiles | needPoints, (*Nemesis).crashInMove},
+
 		{"clock-jump", "wall clocks of some nodes set ahead or back, seconds to a day", needClock, (*Nemesis).jump},
 		{"clock-drift", "the wall clock of one node a tenth too fast or slow", needClock, (*Nemesis).drift},
 		{"clock-strobe", "the wall clock of one node to and fro ten times a second", needClock, (*Nemesis).strobe},

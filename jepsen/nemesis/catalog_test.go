@@ -18,7 +18,7 @@ func TestWhatAMachineLacksIsLeftOutWithTheReason(t *testing.T) {
 			t.Errorf("left out without a reason: %q", one)
 		}
 	}
-	faults, left, err = Possible([]string{"all"}, Means{Packets: true, Small: true, Clock: true, Strace: true, Cache: true, Points: true, Cgroup: true})
+	faults, left, err = Possible([]string{"all"}, Means{Packets: true, Small: true, Clock: true, Strace: true, Cache: true, Points: true, Cgroup: true, Files: true})
 	if err != nil || len(left) != 0 || len(faults) != len(All()) {
 		t.Errorf("with all means %d of %d, left out %v, %v", len(faults), len(All()), left, err)
 	}

@@ -43,6 +43,7 @@ const (
 	needCache                    // disks that lose what was not synced
 	needPoints                   // a binary with failpoints
 	needCgroup                   // a cgroup for each node
+	needFiles                    // users who write files
 )
 
 // An active fault goes on until it is ended.
@@ -91,7 +92,7 @@ func New(ctx context.Context, l *cluster.Cluster, u *workload.Upstream, clock *h
 
 // Means is what a machine allows.
 type Means struct {
-	Packets, Small, Clock, Strace, Cache, Points, Cgroup bool
+	Packets, Small, Clock, Strace, Cache, Points, Cgroup, Files bool
 }
 
 // Possible is the faults of names (all: every one) that can be done with m, and
@@ -128,6 +129,7 @@ func (m Means) lack(n need) string {
 		{needStrace, m.Strace, "needs strace and the right to attach it"},
 		{needPoints, m.Points, "needs a binary with failpoints (--failpoints)"},
 		{needCgroup, m.Cgroup, "needs a cgroup with the pids controller (root)"},
+		{needFiles, m.Files, "needs the workload files (--workloads)"},
 		{needCache, m.Cache, "needs disks that lose what was not synced (root, /dev/fuse, --fuse); the simulation does it to whole clusters"},
 	} {
 		if n&one.need != 0 && !one.have {

@@ -30,6 +30,12 @@ func RegisterNotes(ctx context.Context, l *cluster.Cluster) error {
 	return register(ctx, l, notesAlias, adminapi.UpstreamSpec{Transport: "stdio", Command: cluster.NotesCommand})
 }
 
+// MoveNotes asks a node to move the homes of the files workload, and returns how many have moved.
+func MoveNotes(ctx context.Context, through *cluster.Node, from, to string) (uint64, error) {
+	moved, err := through.Client().ChangeFiles(ctx, adminapi.FilesChangeSpec{Upstream: notesAlias, Node: from, To: to}, nil)
+	return moved.Count, err
+}
+
 // files appends a note. It often continues as a new user, so that faults also meet first writes.
 func (c *Client) files(_ context.Context, in session) (reusable bool) {
 	o := c.begin(c.node(), history.Append, c.subject+"/"+c.value())

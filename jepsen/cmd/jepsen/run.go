@@ -112,6 +112,7 @@ func (r *run) prepare(ctx context.Context) ([]nemesis.Fault, error) {
 	_, noStrace := exec.LookPath("strace")
 	means := nemesis.Means{Packets: r.network.Packets(), Small: r.disk > 0, Clock: r.shiftClocks, Strace: noStrace == nil && os.Geteuid() == 0, Cache: r.fuse, Points: r.failpoints}
 	means.Cgroup = cgroup.Usable() == nil
+	means.Files = slices.Contains(r.workloads, workload.Files)
 	faults, left, err := nemesis.Possible(r.faults, means)
 	if err != nil {
 		return nil, err
