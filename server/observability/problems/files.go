@@ -27,8 +27,8 @@ func ofFiles(u *adminapi.Upstream) (list []adminapi.Problem) {
 		case adminapi.FilesUnused:
 			level = adminapi.ProblemWarn
 			effect = "has unused copies of files"
-			detail = ownersOf(&f) + " were restored from archives while " + f.Node + " was away, and " + f.Node + " has copies that can be newer"
-			next = callcause.Run("To serve those copies instead, run "+command+" --unused --to "+f.Node+". To delete only those copies,", command+" --unused --discard")
+			detail = ownersOf(&f) + " were restored from archives while " + f.Node + " was unavailable, and " + f.Node + " has copies that can be newer"
+			next = callcause.Run("To delete only those copies, run "+command+" --unused --discard. To serve them instead,", command+" --unused --to "+f.Node)
 		default:
 			continue
 		}

@@ -61,7 +61,7 @@ func checkRestorable(f *record.Files, to string) error {
 	}
 	if f.Archive.ID.IsZero() {
 		return fault.New(fault.NotFound, "cannot restore home %s of upstream %s: it has no archive", f.ID.Owner(), f.ID.Alias).
-			WithHint("put your own copy on a node and use --to NODE, or give up the remaining files with: mcpraft upstreams files --node %s --discard", f.Node)
+			WithHint("put your own copy on a node, and run: %s --to NODE; to start with an empty home, run: %[1]s --discard", filesCommand(f))
 	}
 	if len(f.Paths) > 0 && to == "" {
 		return fault.New(fault.Precondition, "cannot restore the shared files of upstream %s: only the home has an archive, and not the paths outside it", f.ID.Alias).
