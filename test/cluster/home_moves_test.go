@@ -230,7 +230,17 @@ func TestAFailedHomeStopsOnlyTheRemoval(t *testing.T) {
 		if err := os.RemoveAll(deep); err != nil {
 			t.Fatal(err)
 		}
-		w.says(0, "cluster remove n3 --retire --yes", "moved 1 home")
+
+		// The node cannot tell whether this marker has files.
+		unreadable := filepath.Join(filepath.Dir(w.home("bob").Home), "0123.json")
+		if err := os.WriteFile(unreadable, []byte("{"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		w.says(5, "cluster remove n3 --retire --yes", "cannot check all its files", unreadable)
+		if err := os.Remove(unreadable); err != nil {
+			t.Fatal(err)
+		}
+		w.says(0, "cluster remove n3 --retire --yes", "removed n3")
 		w.write("bob")
 	})
 }

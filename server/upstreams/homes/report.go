@@ -3,10 +3,12 @@ package homes
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -56,6 +58,7 @@ type Report struct {
 	Inspection Inspection `cbor:"12,keyasint,omitzero"`
 	Copies     []Leftover `cbor:"13,keyasint,omitempty"`
 	NextCopy   string     `cbor:"14,keyasint,omitempty"` // the CopyQuery.After of the next page; "" after the last
+	ScanError  string     `cbor:"15,keyasint,omitempty"` // the node can have files that it has not bound or reported
 }
 
 // A Size summarizes the regular files of one owner.
@@ -84,7 +87,9 @@ func (s *Store) report(ctx context.Context, q Query) (r Report, err error) {
 		}
 	}
 	if q.Scan {
-		_ = s.scan(ctx) // Run tries again, and reports errors
+		if err := s.scan(ctx); err != nil { // Run tries again
+			r.ScanError, _, _ = strings.Cut(fmt.Sprint(err), "\n") // the first of many
+		}
 	}
 	if q.Accept != nil {
 		if err := s.accept(ctx, q.Accept, q.KeepHolder); err != nil {
@@ -99,7 +104,9 @@ func (s *Store) report(ctx context.Context, q Query) (r Report, err error) {
 		return s.reportCopies(ctx, q.Alias, q.Copies)
 	}
 
-	r = Report{Dir: filepath.Join(s.c.Dir, "files"), Leaving: s.leaving(), Sizes: make(map[string]Size)}
+	r.Dir = filepath.Join(s.c.Dir, "files")
+	r.Leaving = s.leaving()
+	r.Sizes = make(map[string]Size)
 	r.Missing, err = s.missingFiles(ctx, q.Alias)
 	if err != nil {
 		return r, err

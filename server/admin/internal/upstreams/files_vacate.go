@@ -86,7 +86,15 @@ func (e *Evacuation) checkDisk(ctx context.Context) error {
 		return fault.New(fault.Conflict, "cannot remove node %s: files of upstream %s are missing on it", e.node, alias).
 			WithHint("first restore its homes: mcpraft upstreams files --node %s --restore", e.node)
 	}
-	return e.job.loadState(ctx)
+	if err := e.job.loadState(ctx); err != nil {
+		return err
+	}
+	// A scan of many homes can time out, so only the check of a vacant node depends on it.
+	if report.ScanError != "" && len(e.job.bound) == 0 {
+		return fault.New(fault.Conflict, "cannot remove node %s: it cannot check all its files: %s", e.node, report.ScanError).
+			WithHint("correct that on the node, and repeat the command; if you do not need its files, stop the node first")
+	}
+	return nil
 }
 
 // checkPaths returns an error if paths outside the homes bind an upstream to the node.
