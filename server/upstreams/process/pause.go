@@ -2,6 +2,8 @@ package process
 
 import (
 	"context"
+	"errors"
+	"os"
 	"syscall"
 	"time"
 
@@ -59,4 +61,18 @@ func (p *Process) PausedSince(t time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.paused || p.resumed.After(t)
+}
+
+// writeInput writes data to the child's stdin. It fails if the child has left its input unread for StallLimit without a
+// pause.
+func (p *Process) writeInput(data []byte) (written int, err error) {
+	for {
+		began := time.Now()
+		_ = p.in.SetWriteDeadline(began.Add(StallLimit))
+		n, err := p.in.Write(data[written:])
+		written += n
+		if !errors.Is(err, os.ErrDeadlineExceeded) || !p.PausedSince(began) {
+			return written, err
+		}
+	}
 }

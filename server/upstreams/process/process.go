@@ -163,8 +163,7 @@ func (p *Process) SendIf(ctx context.Context, line []byte, check func() error) e
 	}
 	framed := append(append(make([]byte, 0, len(line)+1), line...), '\n')
 	for begun := false; len(framed) > 0; begun = true {
-		_ = p.in.SetWriteDeadline(time.Now().Add(StallLimit))
-		n, err := p.in.Write(framed[:min(len(framed), lineBuffer)])
+		n, err := p.writeInput(framed[:min(len(framed), lineBuffer)])
 		if n == 0 && err != nil && !begun && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return ErrEnded
 		}

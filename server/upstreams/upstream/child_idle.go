@@ -1,6 +1,8 @@
 package upstream
 
 import (
+	"time"
+
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
 )
 
@@ -10,6 +12,9 @@ import (
 
 // drainIfIdle drains the process c for k if it is idle, and if it starts on demand or only lists the upstream.
 func (up *upstream) drainIfIdle(k sessionKey, c *stdio.Child) {
+	if c.Proc.PausedSince(time.Now()) { // a stop would spoil the copy of its home
+		return
+	}
 	if up.isListing(k) {
 		c.DrainIfIdle(listingLinger)
 	}
