@@ -83,18 +83,24 @@ func (w *walker) walkEntry(ctx context.Context, e entry, depth int) error {
 func (w *walker) walkContents(ctx context.Context, e entry, depth int) error {
 	// The final dot fails the open of a pipe that has replaced the directory, which would block.
 	dir, err := e.parent.OpenRoot(e.name + "/.")
+	if errors.Is(err, fs.ErrNotExist) { // as in walkName
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
 	list, err := dir.Open(".")
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 	defer list.Close()
 	for {
 		names, err := list.Readdirnames(listBatch)
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		if err != nil {
