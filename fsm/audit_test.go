@@ -197,7 +197,7 @@ func TestEveryCommandHasRowsOrIsUpkeep(t *testing.T) {
 		CreateSession MoveSession TouchSessions ExpireSessions PurgeSessions UpdateSession ActivateSessions BindSession SweepIdempotency
 		PutOriginCheck PutCalls DropCalls StagePage SwapSlice FailSlice DropPages ArchiveAdvance NoteBackup NoteVerification SealCredential SealUpstream RecordSharedKey NoteUsage AnchorAudit NoteSinks
 		UpdateConnections BeginRefresh FinishRefresh AdvanceSignIn PurgeSignIns StageChanges PutTaint RequestApproval UseApproval ReturnApproval PurgeApprovals
-		AddUsage MaintainUsage RecordDirectoryRequest BindFiles ClearFiles BeginTransfer RecordHomeArchive
+		AddUsage MaintainUsage RecordDirectoryRequest BindFiles ClearFiles BeginTransfer RecordHomeArchive ResealHomeArchives
 		CreateTask UpdateTask StageTaskPage EndTask PurgeTasks ObserveUsers PurgeUsers RecordIssuer`)
 	for _, row := range kinds {
 		if row.make != nil && (row.action == "") != slices.Contains(upkeep, row.name) {

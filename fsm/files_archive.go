@@ -48,3 +48,46 @@ func (c *RecordHomeArchive) apply(t *tx) Outcome {
 func (*RecordHomeArchive) rejections() []rejection {
 	return []rejection{{fault.Precondition, "the home was moved or discarded"}}
 }
+
+// ResealHomeArchives replaces the sealed keys of archives with the same keys under the ring's current key. It ignores
+// an archive that is no longer the latest of its home.
+type ResealHomeArchives struct {
+	Archives []ResealedArchive `cbor:"1,keyasint"`
+}
+
+// A ResealedArchive is an item of ResealHomeArchives.
+type ResealedArchive struct {
+	Home    record.FilesID `cbor:"1,keyasint"`
+	Archive record.ID      `cbor:"2,keyasint"`
+	Key     []byte         `cbor:"3,keyasint"`
+}
+
+func (*ResealHomeArchives) kind() kind { return kindResealHomeArchives }
+
+func (c *ResealHomeArchives) validate() error {
+	if len(c.Archives) > MaxBatchItems {
+		return fault.New(fault.Invalid, "invalid archives: must be at most %d", MaxBatchItems)
+	}
+	for _, a := range c.Archives {
+		if a.Archive.IsZero() || len(a.Key) == 0 || len(a.Key) > maxArchiveKey {
+			return fault.New(fault.Invalid, "invalid archive: must have an ID, and a key of at most %d bytes", maxArchiveKey)
+		}
+		if err := a.Home.Validate(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *ResealHomeArchives) apply(t *tx) Outcome {
+	for _, a := range c.Archives {
+		f := t.files(a.Home)
+		if f.Archive.ID == a.Archive {
+			f.Archive.Key = a.Key
+			t.saveFiles(f.Node, &f)
+		}
+	}
+	return accept()
+}
+
+func (*ResealHomeArchives) rejections() []rejection { return nil }

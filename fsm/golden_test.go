@@ -221,6 +221,7 @@ func goldenCommands() []Command {
 			ID: record.FilesID{Alias: "notes", User: p}, Node: "n1", Since: 5, Age: 6,
 			Archive: record.HomeArchive{ID: record.ID{2}, Key: []byte{7}, Bytes: 8, Files: 9, Stored: 10, HomeCreated: 1},
 		},
+		&ResealHomeArchives{Archives: []ResealedArchive{{Home: record.FilesID{Alias: "notes", User: p}, Archive: record.ID{2}, Key: []byte{7}}}},
 		&DiscardCopy{ID: record.FilesID{Alias: "notes", User: p}, Node: "n1"},
 		&SetClockOffsets{Offsets: record.ClockOffsets{{From: 5 << 16, AheadMS: 3, Found: 6 << 16}}},
 		&PutOriginCheck{Check: record.OriginCheck{
@@ -442,7 +443,7 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/files.txt
 		case *BeginTransfer, *EndTransfer, *DiscardCopy:
 			continue // see scripts/files_transfer.txt
-		case *RecordHomeArchive:
+		case *RecordHomeArchive, *ResealHomeArchives:
 			continue // see scripts/files_archive.txt
 		case *SetClockOffsets:
 			continue // see TestDatesAreRightAfterClocksAreCorrected in test/cluster

@@ -144,18 +144,31 @@ func OpenSealed(root seal.Ring, view *fsm.View) (opened int, err error) {
 	}
 	var names []string
 	failed := 0
+	failedArchives := 0
 	err = sealedValues(view, func(v sealedValue) {
 		if _, err := known.opening.Open(v.purpose, []byte(v.boundTo), v.data); err == nil {
 			opened++
-		} else if failed++; failed <= maxNamedValues {
+			return
+		}
+		failed++
+		if v.purpose == record.PurposeHomeArchive {
+			failedArchives++
+		}
+		if failed <= maxNamedValues {
 			names = append(names, v.String())
 		}
 	})
 	if err != nil || failed == 0 {
 		return opened, err
 	}
+	hint := "replace each listed credential with mcpraft credentials add and each URL with mcpraft upstreams set, then take a backup"
+	if failedArchives == failed {
+		hint = "to archive the listed homes again from their nodes, run: mcpraft backup run"
+	} else if failedArchives > 0 {
+		hint += ", which archives the listed homes again"
+	}
 	return opened, fault.New(fault.Integrity, "cannot open %d of %d sealed values: %s", failed, failed+opened, strings.Join(names, ", ")).
-		WithHint("replace each listed credential with mcpraft credentials add and each URL with mcpraft upstreams set, then take a backup")
+		WithHint("%s", hint)
 }
 
 // OpenSealed calls the function OpenSealed with the root keys of this node.

@@ -20,8 +20,8 @@ const (
 	resealAfter = 5 * time.Minute
 )
 
-// Reseal is the leader task for term (see raftnode.Node.LeaderTask). It reseals secrets that are sealed
-// with a retired cluster key, so that the key ring can drop that key.
+// Reseal is the leader task for term (see raftnode.Node.LeaderTask). It reseals the secrets and the keys of
+// homes' archives that are sealed with a retired cluster key, so that the key ring can drop that key.
 func (c *Credentials) Reseal(ctx context.Context, term raftnode.Term) error {
 	if c.sealer.Ready(ctx) != nil {
 		return nil // ctx is done; a node can become leader before its keys are loaded
@@ -50,6 +50,9 @@ func (c *Credentials) resealAll(ctx context.Context, term raftnode.Term) error {
 		if err := c.reseal(ctx, term, &rec); err != nil {
 			return err
 		}
+	}
+	if err := c.resealArchiveKeys(ctx, term, view); err != nil {
+		return err
 	}
 	return c.sealUpstreams(ctx, term, view, func(u *record.Upstream) bool { return len(u.SealedURLs) > 0 && !c.sealer.Current(u.SealedURLs) })
 }
