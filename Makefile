@@ -44,7 +44,7 @@ CONCURRENT := ./test/transcripts ./raftnode/... ./server/... ./internal/... ./sn
   ./cmd/mcpraft/stdiobridge ./cmd/mcpraft/mcpclient ./cmd/mcpraft/demo ./cmd/mcpraft/internal/systemd
 # The packages that have tests with the build tag failpoint.
 FAILPOINTS := ./internal/failpoint ./snapshot ./snapshot/recovery ./server/operations/archive ./raftnode
-FAILPOINTS += ./server/upstreams/homes
+FAILPOINTS += ./server/upstreams/homes ./server/operations/homearchive
 
 .DEFAULT_GOAL := help
 include test/make/check.mk test/make/install.mk test/make/tasks.mk test/make/proofs.mk test/make/bench.mk

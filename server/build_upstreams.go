@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/net/outbound"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/calls/session"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
@@ -59,7 +60,13 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		OpenArchive:  func(ctx context.Context, f record.Files) (io.ReadCloser, error) { return s.homeArchiver.Open(ctx, f) },
 		Logger:       s.log,
 	})
-	s.homeArchiver = homearchive.New(s.node, s.homes, s.auth.Keys(), homearchive.Config{Self: s.c.Node.Node, Actor: self, Store: s.c.Backup.Store, Logger: s.log})
+	s.homeArchiver = homearchive.New(s.node, s.homes, s.auth.Keys(), homearchive.Config{
+		Self:         s.c.Node.Node,
+		Actor:        self,
+		Store:        s.c.Backup.Store,
+		DescribeUser: func(user record.Principal) string { return s.describeUser(capacity.User(user)) },
+		Logger:       s.log,
+	})
 	s.homeBrowser = homes.NewBrowser(s.homes)
 	s.placement = placement.New(s.node, s.isOnlyMember, placement.Config{Self: s.c.Node.Node, Process: s.node.Status().Process, Actor: self, Logger: s.log})
 	denied := func(alias string, user record.Principal, h upstream.HostUse) {

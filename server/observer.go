@@ -41,6 +41,7 @@ func (s *Server) Status() adminapi.Status {
 		Messages:    s.front.RecentMessages(),
 	}
 	status.Attention = append(status.Attention, problems.OfEvictions(node.Node, s.processes.Evictions(), s.describeUser)...)
+	status.Attention = append(status.Attention, s.homeArchiver.Problems()...)
 	if !strings.EqualFold(s.c.Auth.PublicURL, s.listenerURL()) { // the default leads only to this node
 		status.PublicURL = s.c.Auth.PublicURL
 	}

@@ -276,8 +276,8 @@ upstreams:
     # names are always protected.
     protect: []
     # Absolute path of the directory that holds the homes, caches and temporary
-    # directories of stdio servers. The homes have user data, which the backups of the
-    # cluster exclude. Empty: sandbox, in the data directory.
+    # directories of stdio servers. The homes have user data, which only the backups of
+    # the cluster copy. Empty: sandbox, in the data directory.
     dir: ""
   # Memory for all stdio servers on this node. At this limit, idle processes stop, and
   # new processes start on other nodes. 0B: half of the machine or container. From 0B to

@@ -69,7 +69,8 @@ var (
 	HomeChunk   = row(442, transfers)
 	HomeRestore = row(443, transfers)
 
-	HomeArchivePass = row(445, transfers)
+	HomeArchivePass  = row(445, shared)
+	HomeArchiveCheck = row(446, shared)
 
 	// The log archive.
 	ArchiveEntries = row(304, shared)

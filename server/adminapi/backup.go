@@ -18,6 +18,9 @@ type Backup struct {
 	Hold        *BackupHold  `json:"hold,omitempty"`    // nil if the backup is not held
 	Checked     *BackupCheck `json:"checked,omitempty"` // the latest verification; nil if never verified
 	Damage      string       `json:"damage,omitempty"`  // set if the manifest fails verification; most other fields are then empty
+
+	// Only the response to backups.run has it, and only if there are homes.
+	HomePass *HomePass `json:"home_pass,omitempty"`
 }
 
 // A BackupHold exempts a backup from the retention policy.
@@ -46,6 +49,8 @@ type BackupStatus struct {
 	NextBackup string          `json:"next_backup,omitempty" schema:"format=date-time"` // RFC 3339, in the schedule's time zone; empty if the responding node has none scheduled
 	NextVerify string          `json:"next_verify,omitempty" schema:"format=date-time"`
 	TaskBytes  uint64          `json:"task_bytes,omitzero"` // size of the stored tasks, which every backup includes
+
+	Homes *HomeBackups `json:"homes,omitempty"` // absent if no stdio server has files
 }
 
 // A BackupVerified describes a successful verification.

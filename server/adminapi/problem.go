@@ -9,7 +9,7 @@ type Problem struct {
 
 	// `cluster`, `disk_space`, `upstream_down`, `upstream_errors`, `upstream_degraded`, `upstream_login`,
 	// `upstream_review`, `upstream_override`, `upstream_files`, `upstream_resources`, `upstream_sandbox`, `rule_unmatched`,
-	// `scim`, `sign_in`, `denials`, `group_empty`, `claim_absent`, `shared_key` or `token`. Later releases can add kinds.
+	// `scim`, `sign_in`, `denials`, `group_empty`, `claim_absent`, `shared_key`, `home_backup` or `token`. Later releases can add kinds.
 	Kind string `cbor:"2,keyasint" json:"kind"`
 
 	Text     string `cbor:"3,keyasint" json:"text"`

@@ -25,7 +25,7 @@ const (
 type Sandboxes struct {
 	Default string   `yaml:"default" enum:"auto,off,shield,strict" help:"Level for commands that set none. auto: shield; a node that has no sandbox runs such a command only on a laptop, under mcpraft dev, or for an upstream that an earlier release stored. Other values, including off, apply as if each command had set them."`
 	Protect []string `yaml:"protect" path:"secret" read:"never" help:"Additional files and directories that no sandboxed program can read or write, as absolute paths. The data directory, the configuration, and the secrets that it names are always protected."`
-	Dir     string   `yaml:"dir" path:"secret" read:"never" help:"Absolute path of the directory that holds the homes, caches and temporary directories of stdio servers. The homes have user data, which the backups of the cluster exclude. Empty: sandbox, in the data directory."`
+	Dir     string   `yaml:"dir" path:"secret" read:"never" help:"Absolute path of the directory that holds the homes, caches and temporary directories of stdio servers. The homes have user data, which only the backups of the cluster copy. Empty: sandbox, in the data directory."`
 }
 
 // A Sandbox is the sandbox policy of one command.

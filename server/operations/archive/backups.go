@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/blob"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
@@ -48,8 +49,11 @@ type Config struct {
 
 // Homes stores the homes of stdio servers next to the backups; *homearchive.Archiver implements the interface.
 type Homes interface {
-	// ArchiveAll archives the homes that have changed, and records the archives in the state.
-	ArchiveAll(ctx context.Context) error
+	// ArchiveAll archives the homes that have changed, and records the archives in the state. A home or a node that
+	// fails is no error. progress can be nil.
+	ArchiveAll(ctx context.Context, progress func(adminapi.HomePass)) (adminapi.HomePass, error)
+	// Status reports what the homes would lose now. It returns nil if no stdio server has files.
+	Status(ctx context.Context) (*adminapi.HomeBackups, error)
 }
 
 // A Replica is the part of a raftnode.Node that backups use.
@@ -94,29 +98,51 @@ func New(replica Replica, keys Keys, c Config) *Backups {
 type Progress = func(bytes int64)
 
 // Run takes a backup that includes every write acknowledged before the call.
-func (b *Backups) Run(ctx context.Context, reason string, told Progress) (m snapshot.Manifest, err error) {
-	err = b.withClaim(ctx, func(backups snapshot.Backups) error {
+func (b *Backups) Run(ctx context.Context, reason string, progress Progress) (snapshot.Manifest, error) {
+	taken, err := b.Take(ctx, reason, progress, nil)
+	return taken.Manifest, err
+}
+
+// A Taken describes a new backup.
+type Taken struct {
+	Manifest snapshot.Manifest
+	Homes    adminapi.HomePass
+}
+
+// Take is like Run, and also reports on the homes. homesProgress can be nil.
+func (b *Backups) Take(ctx context.Context, reason string, progress Progress, homesProgress func(adminapi.HomePass)) (Taken, error) {
+	var taken Taken
+	err := b.withClaim(ctx, func(backups snapshot.Backups) (err error) {
 		if b.c.Homes != nil {
-			if err := b.c.Homes.ArchiveAll(ctx); err != nil {
+			taken.Homes, err = b.c.Homes.ArchiveAll(ctx, homesProgress)
+			if err != nil {
 				return err
 			}
 		}
-		view, _, err := b.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
-		if err != nil {
-			return err
-		}
-		stream := fsm.SnapshotOf(view)
-		defer stream.Close()
-		state, err := recovery.StateOf(view)
-		if err != nil {
-			return err
-		}
-		if m, err = backups.Save(ctx, state, counting{stream, told}, snapshot.Origin{Creator: b.c.Creator, Reason: reason, RootKeys: b.c.RootKeys}); err != nil {
-			return err
-		}
-		return b.recordBackup(ctx, m)
+		taken.Manifest, err = b.saveState(ctx, backups, reason, progress)
+		return err
 	})
-	return m, err
+	return taken, err
+}
+
+// saveState stores and records a backup of the state.
+func (b *Backups) saveState(ctx context.Context, backups snapshot.Backups, reason string, progress Progress) (snapshot.Manifest, error) {
+	view, _, err := b.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	if err != nil {
+		return snapshot.Manifest{}, err
+	}
+	stream := fsm.SnapshotOf(view)
+	defer stream.Close()
+	state, err := recovery.StateOf(view)
+	if err != nil {
+		return snapshot.Manifest{}, err
+	}
+	origin := snapshot.Origin{Creator: b.c.Creator, Reason: reason, RootKeys: b.c.RootKeys}
+	m, err := backups.Save(ctx, state, counting{stream, progress}, origin)
+	if err != nil {
+		return m, err
+	}
+	return m, b.recordBackup(ctx, m)
 }
 
 // recordBackup records a backup in the replicated state, so that every node knows the age of the

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/wal"
 )
@@ -65,6 +66,15 @@ func (a *Archiver) Status(ctx context.Context) (Status, error) {
 		s.Survey.Locked[n-1].Latest = s.Survey.Locked[n-1].Until == good[len(good)-1].State.Date()
 	}
 	return s, nil
+}
+
+// HomeStatus reports what the homes of stdio servers would lose now, also without a destination. It returns nil if no
+// stdio server has files.
+func (b *Backups) HomeStatus(ctx context.Context) (*adminapi.HomeBackups, error) {
+	if b.c.Homes == nil {
+		return nil, nil
+	}
+	return b.c.Homes.Status(ctx)
 }
 
 // countRejected returns how many of the oldest backups this node's tokens and KMSs do not decrypt now. The ID of such a

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -25,6 +26,9 @@ const (
 	pauseTimeout = 30 * time.Second
 )
 
+// ErrPauseTooLong reports that a home can be copied only while no process runs in it.
+var ErrPauseTooLong = fault.New(fault.Timeout, "its copy would pause its process for more than %v", pauseTimeout)
+
 // errBusy returns the error for a copy that can succeed later.
 func errBusy(reason string) error { return fault.New(fault.Conflict, "%s", reason) }
 
@@ -40,6 +44,7 @@ type Copy struct {
 	id          record.FilesID
 	fingerprint string
 	file        *os.File
+	progress    func()
 }
 
 // Archived reports whether the home of f on this node is unchanged since f.Archive. It opens no file of the home.
@@ -73,11 +78,11 @@ func (s *Store) survey(ctx context.Context, id record.FilesID) (hometar.Summary,
 }
 
 // Copy copies the home of f, which must be bound to this node. It pauses the home's processes between two calls, and
-// resumes them on every path. The caller must close the result.
+// resumes them on every path. It calls progress whenever it has written a part. The caller must close the result.
 //
 // The error is a Conflict if the home was in use, TooLarge if it exceeds a limit, Quota if the disk has no room for
-// the copy, Timeout if the pause would be too long, and NotFound if the home is missing.
-func (s *Store) Copy(ctx context.Context, f record.Files) (*Copy, error) {
+// the copy, ErrPauseTooLong if the pause would be too long, and NotFound if the home is missing.
+func (s *Store) Copy(ctx context.Context, f record.Files, progress func()) (*Copy, error) {
 	m, err := readMarker(s.path(f.ID))
 	if err != nil {
 		return nil, err
@@ -92,7 +97,7 @@ func (s *Store) Copy(ctx context.Context, f record.Files) (*Copy, error) {
 	}
 	defer release()
 
-	c := &Copy{HomeCreated: m.createdOr(f.Since), store: s, id: f.ID}
+	c := &Copy{HomeCreated: m.createdOr(f.Since), store: s, id: f.ID, progress: progress}
 	c.file, err = s.createUnlinked()
 	if err != nil {
 		return nil, err
@@ -122,12 +127,14 @@ func (s *Store) running(id record.FilesID) []*Home {
 	return slices.Clone(s.open[keyOf(id)])
 }
 
+// InUse reports whether a process runs in the home id.
+func (s *Store) InUse(id record.FilesID) bool { return len(s.running(id)) > 0 }
+
 // fill writes the stream while the home's processes are paused.
 func (c *Copy) fill(ctx context.Context) error {
 	running := c.store.running(c.id)
 	if len(running) > 0 {
-		tooLong := fault.New(fault.Timeout, "its copy would pause its process for more than %v", pauseTimeout)
-		limited, cancel := context.WithTimeoutCause(ctx, pauseTimeout, tooLong)
+		limited, cancel := context.WithTimeoutCause(ctx, pauseTimeout, ErrPauseTooLong)
 		defer cancel()
 		ctx = limited
 	}
@@ -138,8 +145,14 @@ func (c *Copy) fill(ctx context.Context) error {
 			return err
 		}
 		defer resume()
+		stop := context.AfterFunc(ctx, resume) // a write to a hung disk does not return
+		defer stop()
 	}
-	if err := c.write(ctx); err != nil {
+	err := c.write(ctx)
+	if ctx.Err() != nil { // the processes can have run again
+		return context.Cause(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	isNew := func(h *Home) bool { return !slices.Contains(running, h) }
@@ -159,7 +172,7 @@ func (c *Copy) write(ctx context.Context) error {
 	}
 	c.Taken = time.Now()
 	dirs := c.store.dirs(c.id)
-	written, err := hometar.Write(ctx, c.file, dirs)
+	written, err := hometar.Write(ctx, progressWriter{c.file, c.progress}, dirs)
 	if err != nil {
 		return err
 	}
@@ -178,6 +191,17 @@ func (c *Copy) write(ctx context.Context) error {
 	c.Size = written.Size
 	c.fingerprint = written.Fingerprint()
 	return nil
+}
+
+// A progressWriter reports each write.
+type progressWriter struct {
+	writer   io.Writer
+	progress func()
+}
+
+func (w progressWriter) Write(p []byte) (int, error) {
+	w.progress()
+	return w.writer.Write(p)
 }
 
 // MarkArchived records that the archive has the contents of c, so that Archived can report that.
@@ -203,18 +227,16 @@ func (h *Home) pause(ctx context.Context) (resume func(), err error) {
 	if !h.hold.CompareAndSwap(nil, hold) {
 		return nil, errBusy("another copy is in progress")
 	}
-	resume = func() {
+	resume = sync.OnceFunc(func() {
 		if p := h.process.Load(); p != nil {
 			(*p).Resume()
 		}
 		h.hold.Store(nil)
 		close(hold.released)
-	}
-	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
-	defer cancel()
+	})
 	err = h.awaitIdle(ctx, hold)
-	if p := h.process.Load(); err == nil && p != nil {
-		err = (*p).Pause(ctx)
+	if err == nil {
+		err = h.stopProcess(ctx)
 	}
 	if err == nil {
 		return resume, nil
@@ -226,6 +248,17 @@ func (h *Home) pause(ctx context.Context) (resume func(), err error) {
 	return nil, err
 }
 
+// stopProcess pauses the process of h. A thread that waits for the disk stops only afterward.
+func (h *Home) stopProcess(ctx context.Context) error {
+	p := h.process.Load()
+	if p == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
+	defer cancel()
+	return (*p).Pause(ctx)
+}
+
 // A requestHold delays the new requests of a process.
 type requestHold struct {
 	idle     chan struct{} // capacity 1; signals the end of a request
@@ -233,6 +266,8 @@ type requestHold struct {
 }
 
 func (h *Home) awaitIdle(ctx context.Context, hold *requestHold) error {
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
+	defer cancel()
 	for {
 		h.checking.acquire()
 		idle := h.requests == 0

@@ -30,7 +30,7 @@ func (p *pausedProcess) Resume() { p.paused = false }
 func (w *world) copyOf(id record.FilesID) (*Copy, error) {
 	f, err := w.n1.Binding(id)
 	w.check(err)
-	return w.n1.Copy(w.Context(), f)
+	return w.n1.Copy(w.Context(), f, func() {})
 }
 
 func TestCopyPausesAProcessBetweenTwoCalls(t *testing.T) {
@@ -98,4 +98,30 @@ func TestAHomeIsArchivedUntilItChangesAlsoAfterAMove(t *testing.T) {
 	want(w.n2, true)
 	write(t, w.n2.path(ann)+"/notes.txt", "tea")
 	want(w.n2, false)
+}
+
+// A resumedProcess reports the end of its pause.
+type resumedProcess struct {
+	Process
+	resumed chan struct{}
+}
+
+func (resumedProcess) Pause(context.Context) error { return nil }
+func (p resumedProcess) Resume()                   { close(p.resumed) }
+
+func TestAProcessResumesWhileItsCopyHangs(t *testing.T) {
+	w := newWorld(t)
+	p := resumedProcess{resumed: make(chan struct{})}
+	w.save(w.n1, ann).Started(p)
+	f, err := w.n1.Binding(ann)
+	w.check(err)
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	hang := func() {
+		cancel(ErrPauseTooLong)
+		<-p.resumed
+	}
+	if _, err := w.n1.Copy(ctx, f, hang); !errors.Is(err, ErrPauseTooLong) {
+		t.Errorf("error = %v", err)
+	}
 }

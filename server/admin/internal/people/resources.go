@@ -98,7 +98,7 @@ var resources = []resource{
 		kinds:    []string{"files"},
 		find:     (*holdings).findHomes,
 		show:     (*holdings).showHomes,
-		retained: "no backup has them, so only an administrator discards them",
+		retained: "they can be the only copy, so only an administrator discards them",
 	},
 	{
 		name:     "task and once results",

@@ -41,10 +41,12 @@ func newBackupStatusCommand(a *cli.App) *cobra.Command {
 		Use:   "status",
 		Short: "Show backup status, restorable range and potential data loss",
 		Long: `Show what would be lost if every node were lost now, what can be restored, when the
-last backup, verification and restore drill ran, and when the next ones are due. With
---exit-code, the command exits with code 8 if there is no backup, no backup was
-verified, the log archive has gaps, the destination cannot be read, or the node's keys
-do not open the latest backup.`,
+last backup, verification and restore drill ran, and when the next ones are due. The homes
+of stdio servers are counted by whether their archives are current.
+
+With --exit-code, the command exits with code 8 if there is no backup, no backup was
+verified, the log archive has gaps, the destination cannot be read, the node's keys
+do not open the latest backup, or a node cannot archive a home.`,
 		Example: `  mcpraft backup status
   mcpraft backup status --exit-code -o json | jq -r .next_backup`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -56,7 +58,7 @@ do not open the latest backup.`,
 				if err := a.Show(s, func(p *cli.Page) { drawBackupStatus(p, s) }); err != nil {
 					return err
 				}
-				if exit && (s.PITR.Backup == "" || s.Verified == nil || s.PITR.Problem != "" || len(s.PITR.Gaps) > 0 || isLatestLocked(s.PITR)) {
+				if exit && needsAttention(s) {
 					return cli.ExitDegraded
 				}
 				return nil
@@ -67,9 +69,17 @@ do not open the latest backup.`,
 	return cmd
 }
 
+func needsAttention(s adminapi.BackupStatus) bool {
+	missing := s.PITR.Backup == "" || s.Verified == nil
+	damaged := s.PITR.Problem != "" || len(s.PITR.Gaps) > 0 || isLatestLocked(s.PITR)
+	return missing || damaged || hasFailingHomes(s.Homes)
+}
+
 // drawBackupStatus prints a prose summary followed by the details.
 func drawBackupStatus(p *cli.Page, s adminapi.BackupStatus) {
-	drawRecoverability(p, s.PITR)
+	p.Line("%s", lossWithHomes(s))
+	drawHomesAtRisk(p, s.Homes)
+	drawRestorable(p, s.PITR)
 	p.Line("")
 	p.Fields(
 		[2]string{"destination", s.PITR.Destination},
@@ -100,28 +110,44 @@ func orNever(ok bool, s string) string {
 
 func newBackupRunCommand(a *cli.App) *cobra.Command {
 	var spec adminapi.BackupRunSpec
+	var exit bool
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Take a backup now",
 		Long: `Take a backup now. It contains every write acknowledged before it started. The command
-reports success only after the whole backup is stored in the destination and checked.`,
+reports success only after the backup is stored in the destination and checked.
+
+First, every node archives the homes of stdio servers that have changed. A home that fails
+does not stop the backup, which then has that home's previous archive. The command lists
+such homes, and with --exit-code exits with code 8. If you interrupt the command, the nodes
+still finish their homes. Paths outside the homes are not backed up.`,
 		Example: `  mcpraft backup run
   mcpraft backup run --reason 'before the upgrade' -o json | jq -r .id`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				told := a.Progress("backed up", 0)
-				b, err := c.RunBackup(ctx, spec, told.Reach)
-				told.End()
+				steps := a.Steps()
+				b, err := c.WatchBackup(ctx, spec, steps.Report)
+				steps.End()
 				if err != nil {
 					return err
 				}
-				return a.Show(b, func(p *cli.Page) {
+				err = a.Show(b, func(p *cli.Page) {
 					p.Line("backup %s: index %d, %s stored", b.ID, b.Index, cli.FormatSize(b.StoredBytes))
+					drawHomePass(p, b.HomePass)
 				})
+				if err != nil {
+					return err
+				}
+				warnOfOmittedHomes(a, b.HomePass)
+				if exit && omittedHomes(b.HomePass) > 0 {
+					return cli.ExitDegraded
+				}
+				return nil
 			})
 		},
 	}
 	cmd.Flags().StringVar(&spec.Reason, "reason", "", "`TEXT` to store with the backup")
+	cmd.Flags().BoolVar(&exit, "exit-code", false, "exit with code 8 if the backup lacks the latest files of a home")
 	return cmd
 }
 

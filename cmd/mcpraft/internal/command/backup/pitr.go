@@ -91,6 +91,11 @@ func drawPITR(p *cli.Page, s adminapi.PITR) {
 // drawRecoverability prints what would be lost if all nodes failed now, and what can be restored.
 func drawRecoverability(p *cli.Page, s adminapi.PITR) {
 	p.Line("%s", lossOf(s))
+	drawRestorable(p, s)
+}
+
+// drawRestorable prints what can be restored.
+func drawRestorable(p *cli.Page, s adminapi.PITR) {
 	p.Line("Backups omit the audit events of calls. Only an audit sink preserves those.")
 	switch {
 	case s.Problem != "":
@@ -130,6 +135,8 @@ func drawRecoverability(p *cli.Page, s adminapi.PITR) {
 	}
 }
 
+const noLoss = "If every node failed now, no changes would be lost."
+
 // lossOf describes what would be lost if all nodes failed now.
 func lossOf(s adminapi.PITR) string {
 	switch {
@@ -142,7 +149,7 @@ func lossOf(s adminapi.PITR) string {
 	case s.LagSeconds == 0 && s.Problem != "":
 		return "If every node failed now, the loss would be unknown, because the backups need attention."
 	case s.LagSeconds == 0:
-		return "If every node failed now, no changes would be lost."
+		return noLoss
 	}
 	lag := time.Duration(math.Ceil(s.LagSeconds)) * time.Second
 	if s.Problem != "" {

@@ -9,6 +9,7 @@ import { Badge, Banner, Card, Code, Tile, Time } from '../ui/basics.js';
 import { confirm } from '../ui/dialog.js';
 import { Empty, Loaded, Page } from '../ui/page.js';
 import { Table } from '../ui/table.js';
+import { HomeBackups } from './backups-homes.js';
 import { RestorePicker } from './backups-restore.js';
 
 /** @typedef {import('../ui/actions.js').Action} Action */
@@ -21,6 +22,7 @@ const levels = { drill: 'Test restore', decode: 'Checksums and records', files: 
 /** @type {Action} */
 const createBackup = { label: 'Create backup', icon: 'plus', needs: 'backups.run', run: () => confirm({
 	title: 'Create backup', button: 'Create backup', done: 'Backup created.',
+	text: 'The nodes first archive the homes of stdio servers that have changed. This page lists the homes that fail.',
 	fields: [{ name: 'reason', label: 'Reason', optional: true, help: 'The reason is stored with the backup.' }],
 	command: ({ reason }) => command('mcpraft', 'backup', 'run', reason && '--reason', reason),
 	run: ({ reason }) => call('POST', '/v1/backups', { body: { reason } }),
@@ -59,6 +61,7 @@ export default function Backups() {
 	return html`<${Page} title="Backups" description=${description} actions=${configured && html`<${Button} action=${createLabel} /><${Button} style="primary" action=${createBackup} />`}>
 		<${Loaded} of=${status} what="the backup status">${(/** @type {API.BackupStatus} */ s) => html`
 			<${Health} status=${s} />
+			${s.homes && html`<${HomeBackups} homes=${s.homes} />`}
 			<${RestorePicker} pitr=${s.pitr} now=${status.at} backups=${backups.data?.items ?? []} labels=${labels.data?.items ?? []} />
 			${can('backups.list') && html`<${BackupList} of=${backups} destination=${s.pitr.destination} />`}
 			${can('pitr.labels') && html`<${LabelList} of=${labels} />`}`}<//>
@@ -66,7 +69,7 @@ export default function Backups() {
 }
 
 /** Setup explains how to configure a destination. */
-const Setup = () => html`<${Card}><${Empty} icon="backup" title="No backup destination yet">By default, a cluster with a destination archives every change within 10 seconds and creates a backup every 6 hours. You can restore any point in the last 7 days.<//><//>
+const Setup = () => html`<${Card}><${Empty} icon="backup" title="No backup destination yet">By default, a cluster with a destination archives every change within 10 seconds and creates a backup every 6 hours. You can restore any point in the last 7 days. Until then, users' files at stdio servers exist only on their nodes.<//><//>
 	<${Card} title="Configure a destination"><div class="pad"><ol class="steps">
 		<li>Add a directory, such as a network mount, or an S3 bucket to the configuration of every node. For <code>mcpraft dev</code>, pass the file with <code>--config</code>.
 			<${Code} label="YAML" text=${'backup:\n  destination: {type: local, path: /backup}'} /></li>
@@ -75,14 +78,14 @@ const Setup = () => html`<${Card}><${Empty} icon="backup" title="No backup desti
 	<div class="field"><span>Without a destination, you can save the current state to a file</span><${Code} text="mcpraft snapshot save nightly.snapshot" /></div>`;
 
 /** @param {{status: API.BackupStatus}} props */
-function Health({ status: { pitr, drilled, verified, next_backup: nextBackup, next_verify: nextVerify } }) {
+function Health({ status: { pitr, drilled, verified, homes, next_backup: nextBackup, next_verify: nextVerify } }) {
 	const lag = pitr.lag_seconds;
 	const exact = (/** @type {string | undefined} */ at) => html`<${Time} at=${at} />`;
 	return html`${!pitr.enabled && html`<${Banner} tone="warn" title="Continuous archiving is disabled.">A restore loses all changes since the last backup.<//>`}
 		${pitr.problem && html`<${Banner} tone="bad" title="Backups need attention.">${apiText(pitr.problem)}<//>`}
 		${pitr.gaps?.map((gap) => html`<${Banner} tone="bad" title="The archive has a gap.">${apiText(gap.text)}<//>`)}
 		<div class="tiles">
-			<${Tile} title="Changes at risk" value=${pitr.problem ? 'Unknown' : lag > 0 ? span(Math.max(1000, lag * 1000)) : pitr.enabled ? 'None' : '–'}>If all nodes were lost now. Backups omit the audit events of calls.<//>
+			<${Tile} title="Changes at risk" value=${pitr.problem ? 'Unknown' : lag > 0 ? span(Math.max(1000, lag * 1000)) : pitr.enabled ? 'None' : '–'}>If all nodes were lost now${homes && ', apart from users\' files'}. Backups omit the audit events of calls.<//>
 			<${Tile} title="Last backup" value=${exact(pitr.backup_at)}>${nextBackup ? html`Next ${exact(nextBackup)}` : 'None scheduled'}<//>
 			<${Tile} title="Last verification" value=${exact(verified?.at)}>${verified ? levels[verified.level] : 'Not verified yet'}${nextVerify && html`, next ${exact(nextVerify)}`}<//>
 			<${Tile} title="Restore time" value=${!drilled ? '–' : drilled.took_ms < 1000 ? '< 1 s' : span(drilled.took_ms)}>${drilled ? `Excludes downloads, tested ${relative(drilled.at)}` : 'No test restore yet'}<//>
