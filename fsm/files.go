@@ -70,7 +70,7 @@ func (t *tx) saveFiles(was string, f *record.Files) {
 // discarded returns f without its binding. Its archives and its retained copies are to be deleted.
 func (t *tx) discarded(f record.Files) record.Files {
 	rest := record.Files{ID: f.ID, Former: f.Former, Discarded: f.Discarded}
-	if !f.Archive.ID.IsZero() {
+	if t.mayHaveArchives(&f) {
 		rest.Discarded = t.now
 	}
 	for i, former := range rest.Former {

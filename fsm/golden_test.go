@@ -222,6 +222,7 @@ func goldenCommands() []Command {
 			Archive: record.HomeArchive{ID: record.ID{2}, Key: []byte{7}, Bytes: 8, Files: 9, Stored: 10, HomeCreated: 1},
 		},
 		&ResealHomeArchives{Archives: []ResealedArchive{{Home: record.FilesID{Alias: "notes", User: p}, Archive: record.ID{2}, Key: []byte{7}}}},
+		&UpdateHomeArchives{ID: record.FilesID{Alias: "notes", User: p}, Deleted: 5, Verified: record.ID{2}, Damaged: true},
 		&DiscardCopy{ID: record.FilesID{Alias: "notes", User: p}, Node: "n1"},
 		&SetClockOffsets{Offsets: record.ClockOffsets{{From: 5 << 16, AheadMS: 3, Found: 6 << 16}}},
 		&PutOriginCheck{Check: record.OriginCheck{
@@ -445,6 +446,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/files_transfer.txt
 		case *RecordHomeArchive, *ResealHomeArchives:
 			continue // see scripts/files_archive.txt
+		case *UpdateHomeArchives:
+			continue // see scripts/files_archive_update.txt
 		case *SetClockOffsets:
 			continue // see TestDatesAreRightAfterClocksAreCorrected in test/cluster
 		case *PutOriginCheck:

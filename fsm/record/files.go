@@ -149,6 +149,8 @@ type HomeArchive struct {
 
 	Stored      int64   `cbor:"6,keyasint,omitempty"` // the size of the object
 	HomeCreated LogTime `cbor:"7,keyasint,omitempty"` // from the home's marker; identifies the holder of a home from before cluster version 9
+
+	Damaged bool `cbor:"8,keyasint,omitempty"` // a verification could not read it, so the next backup replaces it
 }
 
 // FormerFiles requires a node to give up its copy of the files, unless it has created that copy after At.
