@@ -38,6 +38,10 @@ type Check struct {
 	TookMS  int64     `json:"took_ms"`
 	Bytes   int64     `json:"bytes"`             // bytes of state read
 	Problem string    `json:"problem,omitempty"` // "" if the check passed
+
+	// The archives of homes have no effect on whether a backup is good, so these counts are not stored.
+	Homes          int `json:"-"` // that passed
+	DiscardedHomes int `json:"-"` // whose archives a discard has deleted
 }
 
 // Passed reports whether the check found no problem.

@@ -122,5 +122,5 @@ func cannotDelete(id string, err error) error {
 		return err
 	}
 	return fault.New(fault.Forbidden, "cannot delete backup %s: %v", id, err).
-		WithHint("grant s3:DeleteObject, or remove the retention settings and use the bucket's lifecycle rules instead")
+		WithHint("grant s3:DeleteObject, or remove the retention settings and use the bucket's lifecycle rules instead; they must not expire the archives of homes")
 }

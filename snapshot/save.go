@@ -30,6 +30,9 @@ type Origin struct {
 	// RootKeys, if not nil, is the contents of a key file that exists only on the node. See
 	// Manifest.RootKeys.
 	RootKeys []byte
+
+	// Homes lists the archives that the state names. It can be nil, and only a backup stores it.
+	Homes HomeArchives
 }
 
 // Save takes a backup. It uploads the state to the destination, checks that all files arrived, and
@@ -57,14 +60,14 @@ func (b Backups) Save(ctx context.Context, s State, stream io.WriterTo, o Origin
 	if err := b.sealKeyFile(&m, o.RootKeys); err != nil {
 		return Manifest{}, err
 	}
-	if err := b.save(ctx, &m, stream); err != nil {
+	if err := b.save(ctx, &m, stream, o.Homes); err != nil {
 		b.cleanUp(ctx, m)
 		return Manifest{}, err
 	}
 	return m, nil
 }
 
-func (b Backups) save(ctx context.Context, m *Manifest, stream io.WriterTo) error {
+func (b Backups) save(ctx context.Context, m *Manifest, stream io.WriterTo, homes HomeArchives) error {
 	w := &fileWriter{ctx: ctx, backups: b, id: m.ID, totalHash: sha256.New()}
 	_, err := stream.WriteTo(w)
 	if err = w.close(err); err != nil {
@@ -73,6 +76,9 @@ func (b Backups) save(ctx context.Context, m *Manifest, stream io.WriterTo) erro
 	m.Files, m.Size = w.files, w.size
 	w.totalHash.Sum(m.SHA256[:0])
 	if err := b.verifyFiles(ctx, *m); err != nil {
+		return err
+	}
+	if err := b.saveHomes(ctx, m, homes); err != nil {
 		return err
 	}
 	if err := failpoint.Eval("snapshot/files"); err != nil {

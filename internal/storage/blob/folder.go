@@ -427,8 +427,12 @@ func (f *Folder) entries(ctx context.Context, dir, prefix, after string) ([]Info
 	}
 	var entries []Info
 	for _, name := range names {
-		if name = dir + name; ValidName(name) != nil {
+		name = dir + name
+		if ValidName(name) != nil {
 			continue // not an object, or the incoming directory
+		}
+		if !strings.HasPrefix(name, prefix) && !strings.HasPrefix(prefix, name) {
+			continue // saves a Stat for each sibling of the listed directory
 		}
 		if err := ctx.Err(); err != nil {
 			return nil, err
