@@ -39,6 +39,9 @@ const (
 	AlarmTLS         = "tls_certificate" // another certificate of the node expires soon or cannot be read
 	AlarmSettings    = "settings"        // the nodes have had different settings for ten minutes
 
+	AlarmHomeDamage  = "home_damage"  // the latest archive of a home is damaged or missing
+	AlarmHomeDiscard = "home_discard" // the archives of a discarded home cannot be deleted
+
 	AlarmCacheRedis = "cache_redis" // the Redis cache is failing or holds tampered values
 	AlarmCacheDisk  = "cache_disk"  // the disk cache is failing or holds tampered values
 

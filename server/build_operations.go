@@ -51,6 +51,8 @@ func (s *Server) buildArchive(self record.Principal) {
 	probeKeys := func(ctx context.Context) bool { return s.keyManager.ProbeKeys(ctx) } // the key manager needs the backups
 	s.archiver = archive.NewArchiver(backups, s.node, s.node, s.node, probeKeys, archive.ArchiverConfig{Metrics: archive.NewMetrics(s.registry), Logger: s.log})
 	s.registry.MustRegister(s.archiver, s.homeArchiver)
+	s.node.Watch(s.archiver.HomesChanged)
+	s.node.LeaderTask("home archives", s.archiver.WatchHomes)
 	if s.c.Backup.Store != nil {
 		s.node.LeaderTask("backup", s.archiver.BackUp)
 		s.node.Watch(s.archiver.Changed)

@@ -66,6 +66,7 @@ var names = map[string]string{
 	"raftnode/replaced":    "the new log file is renamed, before the data keys record it",
 	"raftnode/decrypted":   "all data is decrypted and node.json is updated, before the data keys are removed",
 	"homearchive/copied":   "a home is copied for a backup, before it is uploaded",
+	"homearchive/deleted":  "the archive of a home is deleted, before the prune or the discard continues",
 	"homearchive/stored":   "the archive of a home is stored, before the cluster records it",
 	"homearchive/recorded": "the archive of a home is recorded, before the home's marker names it",
 	"homes/paused":         "the processes in a home are paused, before it is copied",

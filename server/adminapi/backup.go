@@ -38,6 +38,9 @@ type BackupCheck struct {
 	TookMS  int64  `json:"took_ms"`
 	Bytes   int64  `json:"bytes"`             // bytes of state read
 	Problem string `json:"problem,omitempty"` // empty if the verification passed
+
+	Homes          int `json:"homes,omitzero"`           // homes of stdio servers whose archives passed; only in the response to a verification
+	DiscardedHomes int `json:"discarded_homes,omitzero"` // homes in the backup whose archives a discard has deleted since
 }
 
 // A BackupStatus reports what could be restored if all nodes were lost now, and when that was last
@@ -71,6 +74,10 @@ type BackupPruning struct {
 	Segments     int   `json:"segments"`      // archived log segments that no retained restore point needs
 	SegmentBytes int64 `json:"segment_bytes"` // total size of those segments
 	Labels       int   `json:"labels"`        // labels of points that can no longer be restored
+
+	HomeArchives     int      `json:"home_archives,omitzero"`      // archives of homes that nothing retained needs
+	HomeArchiveBytes int64    `json:"home_archive_bytes,omitzero"` // total size of those archives
+	UnknownHomes     []string `json:"unknown_homes,omitempty"`     // IDs of retained backups whose list of homes cannot be read; all earlier archives are retained
 }
 
 // A BackupVerdict reports whether a backup is retained, and why.

@@ -129,16 +129,7 @@ func OpenSealed(root seal.Ring, view *fsm.View) (opened int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	content, err := openRing(root, stored)
-	if fault.Of(err) == fault.Forbidden {
-		ids, _ := seal.SealedFor(stored.Sealed) // parsed by openRing
-		return 0, fault.New(fault.Forbidden, "cannot open the key ring: it is sealed for the root keys %v, which are not available", ids).
-			WithHint("add one of these keys to the configuration; a restore also accepts the recovery kit with --kit")
-	}
-	if err != nil {
-		return 0, err
-	}
-	known, err := newKeys(content, stored.Revision)
+	known, err := openStoredRing(root, stored)
 	if err != nil {
 		return 0, err
 	}
@@ -174,4 +165,31 @@ func OpenSealed(root seal.Ring, view *fsm.View) (opened int, err error) {
 // OpenSealed calls the function OpenSealed with the root keys of this node.
 func (k *KeyRing) OpenSealed(view *fsm.View) (opened int, err error) {
 	return OpenSealed(*k.root.Load(), view)
+}
+
+// openStoredRing returns the keys in a key ring that need not be the cluster's current ring.
+func openStoredRing(root seal.Ring, stored record.KeyRing) (*keys, error) {
+	content, err := openRing(root, stored)
+	if fault.Of(err) == fault.Forbidden {
+		ids, _ := seal.SealedFor(stored.Sealed) // parsed by openRing
+		return nil, fault.New(fault.Forbidden, "cannot open the key ring: it is sealed for the root keys %v, which are not available", ids).
+			WithHint("add one of these keys to the configuration; a restore also accepts the recovery kit with --kit")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return newKeys(content, stored.Revision)
+}
+
+// RingOf opens the key ring in view with the root keys of this node, and returns the keys that open its sealed values.
+func (k *KeyRing) RingOf(view *fsm.View) (seal.Ring, error) {
+	stored, err := view.KeyRing()
+	if err != nil {
+		return seal.Ring{}, err
+	}
+	known, err := openStoredRing(*k.root.Load(), stored)
+	if err != nil {
+		return seal.Ring{}, err
+	}
+	return known.opening, nil
 }

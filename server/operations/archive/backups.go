@@ -68,6 +68,8 @@ type Keys interface {
 	Openers() []seal.KeyID
 	// OpenSealed opens the key ring in view and every value that is sealed under it.
 	OpenSealed(view *fsm.View) (opened int, err error)
+	// RingOf opens the key ring in view.
+	RingOf(view *fsm.View) (seal.Ring, error)
 	// TestRing returns an error unless the root keys decrypt the key ring in view without cached secrets.
 	TestRing(ctx context.Context, view *fsm.View) error
 }
@@ -138,6 +140,7 @@ func (b *Backups) saveState(ctx context.Context, backups snapshot.Backups, reaso
 		return snapshot.Manifest{}, err
 	}
 	origin := snapshot.Origin{Creator: b.c.Creator, Reason: reason, RootKeys: b.c.RootKeys}
+	origin.Homes = homeObjects(backups).NamedBy(view)
 	m, err := backups.Save(ctx, state, counting{stream, progress}, origin)
 	if err != nil {
 		return m, err
@@ -205,35 +208,55 @@ func (b *Backups) Show(ctx context.Context, id string) (snapshot.Backup, error) 
 // previous backup and the archived log, if the log covers that range.
 //
 // Corruption is an Integrity error that names the object. If such an error accompanies a passed
-// check, the backup itself is intact and the damage is in the archived log, a hold or the previous
-// check result. A drill that cannot open a sealed value also fails. The backup then counts as
-// verified at level decode, because the rest of it can still be restored.
+// check, the backup's state is intact and the damage is in the archive of a home, the archived log, a
+// hold or the previous check result. A drill that cannot open a sealed value also fails. The backup
+// then counts as verified at level decode, because the rest of it can still be restored.
 func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, told Progress) (*snapshot.Check, error) {
-	backup, err := b.Show(ctx, id)
-	if err == nil {
-		err = backup.Damage
+	found, err := b.verifySince(ctx, id, "", level, told)
+	if found.homeDamage == nil {
+		return found.check, err
 	}
+	if err == nil {
+		return found.check, found.homeDamage
+	}
+	return found.check, fault.New(fault.Integrity, "%v; %v", found.homeDamage, err).WithHint("%s", fault.As(err).Hint)
+}
+
+// A verdict is the result of a backup's verification.
+type verdict struct {
+	check      *snapshot.Check // nil if the verification was inconclusive
+	homeDamage error
+}
+
+// verifySince is like Verify, but its error omits damage to the archives of homes. It does not read the archives that
+// the backup previous has too, unless previous is empty.
+func (b *Backups) verifySince(ctx context.Context, id, previous string, level snapshot.Level, told Progress) (verdict, error) {
+	backup, err := b.Show(ctx, id)
 	if err != nil {
-		return nil, err
+		return verdict{}, err
+	}
+	if backup.Damage != nil {
+		return verdict{}, backup.Damage
 	}
 	backups, err := b.backups(ctx)
 	if err != nil {
-		return nil, err
+		return verdict{}, err
 	}
 	var sealed, locked error
 	check, err := b.verify(ctx, backups, backup.Manifest, level, told, func(view *fsm.View) error {
-		sealed, locked = b.openSealed(id, view), b.keys.TestRing(ctx, view)
+		sealed = b.openSealed(id, view)
+		locked = b.keys.TestRing(ctx, view)
 		return nil
 	})
 	if check == nil {
-		return nil, err
+		return verdict{}, err
 	}
 	if err == nil && level == snapshot.LevelDrill {
 		if err := backups.TestKeys(ctx, backup.Manifest); err != nil {
-			return nil, err
+			return verdict{}, err
 		}
 		if locked != nil {
-			return nil, fault.New(fault.Of(locked), "backup %s: %v: %w", id, locked, errLockedRing).
+			return verdict{}, fault.New(fault.Of(locked), "backup %s: %v: %w", id, locked, errLockedRing).
 				WithHint("run mcpraft keys test; when it passes, run mcpraft backup run")
 		}
 	}
@@ -241,20 +264,32 @@ func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, t
 		level = snapshot.LevelDecode
 	}
 	check.Level = level
+
+	homes := homesCheck{cluster: b, backups: backups, manifest: backup.Manifest, level: level, onProgress: told}
+	if err == nil {
+		if err := homes.run(ctx, previous); err != nil {
+			return verdict{}, err
+		}
+	}
+	check.Homes = homes.intact
+	check.DiscardedHomes = homes.discarded
+
 	var history error
 	if err == nil && level == snapshot.LevelDrill {
 		var took time.Duration
-		if took, history = b.testRecovery(ctx, backups, backup.Manifest); took > 0 && history == nil {
+		took, history = b.testRecovery(ctx, backups, backup.Manifest)
+		if took > 0 && history == nil {
 			check.TookMS = took.Milliseconds() // report the recovery time, not the time to read the backup
 		}
 		if history != nil && !errors.Is(history, errHistory) && !errors.Is(history, errAmbiguous) {
-			return nil, history
+			return verdict{homeDamage: homes.damage()}, history
 		}
 	}
-	if err = errors.Join(err, backups.Note(ctx, id, *check)); err == nil {
+	err = errors.Join(err, backups.Note(ctx, id, *check))
+	if err == nil {
 		err = b.recordVerified(ctx, backup.Manifest, check)
 	}
-	return check, cmp.Or(err, sealed, history, backup.Beside.Err())
+	return verdict{check, homes.damage()}, cmp.Or(err, sealed, history, backup.Beside.Err())
 }
 
 // openSealed opens the sealed values in the restored state of a backup.

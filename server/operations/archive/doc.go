@@ -5,14 +5,15 @@
 //
 // Call New and then NewArchiver on every node. The leader runs the Archiver's tasks: Run archives
 // the log, Rebase ensures that a base backup exists, and BackUp, Check and Retain take, verify and
-// prune backups on a schedule.
+// prune backups on a schedule. WatchHomes deletes the archives of discarded homes.
 //
 // The package guarantees that:
 //   - A backup returned by Backups.Run, and a segment recorded in the replicated state, are
 //     complete in the destination.
 //   - The segments of a timeline are contiguous, except for recorded gaps.
 //   - Nothing is deleted that is needed by the retention policy, a hold, the latest good backup, or
-//     a point within the point-in-time recovery window.
+//     a point within the point-in-time recovery window. That includes the archives of homes, unless a
+//     home is discarded.
 //
 // It does not depend on the admin API or the configuration file.
 package archive

@@ -114,6 +114,8 @@ type Archiver struct {
 	scan      lagScan
 
 	resealed chan struct{} // capacity 1; signals a change of the key ring
+
+	homesChanged chan struct{} // capacity 1
 }
 
 // NewArchiver returns an Archiver and registers its peer RPC handlers, which let other nodes fetch
@@ -131,6 +133,7 @@ func NewArchiver(b *Backups, log Log, peers Peers, alarms Alarms, probeKeys func
 		Backups: b, raftLog: log, rpc: peers, alarms: alarms, probeKeys: probeKeys,
 		pitr: b.c.PITR.withDefaults(), log: c.Logger, metrics: c.Metrics, resealed: make(chan struct{}, 1),
 	}
+	a.homesChanged = make(chan struct{}, 1)
 	a.wanted.wake = make(chan struct{}, 1)
 	peers.Handle(opEntries.ServedBy(a.serveEntries))
 	peers.Handle(opFlush.ServedBy(a.serveFlush))

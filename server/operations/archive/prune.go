@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/blob"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/operations/homearchive"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/wal"
 )
@@ -22,19 +23,20 @@ type Pruning struct {
 	PrunedArchive
 	Deleted []string // IDs of the deleted backups; empty after a dry run
 	Removed int      // number of segments deleted
+
+	Homes homearchive.Swept
+	// UnknownHomes has the IDs of the retained backups whose list of homes cannot be read. Every archive that they
+	// can need is retained.
+	UnknownHomes []string
 }
 
 // Prune deletes archived data that is no longer needed. It deletes segments and labels first, then
-// the backups that neither the retention policy nor the point-in-time recovery window requires.
-// With dryRun it only returns the plan. It deletes nothing while another node has different
-// retention rules.
+// the backups that neither the retention policy nor the point-in-time recovery window requires, and
+// then the archives of homes that nothing remaining needs. With dryRun it only returns the plan. It
+// deletes nothing while another node has different retention rules.
 func (b *Backups) Prune(ctx context.Context, dryRun bool) (p Pruning, err error) {
 	if dryRun {
-		backups, err := b.backups(ctx)
-		if err != nil {
-			return p, err
-		}
-		return b.planPrune(ctx, backups)
+		return b.previewPrune(ctx)
 	}
 	if b.checkRules != nil {
 		if err := b.checkRules(ctx); err != nil {
@@ -42,31 +44,64 @@ func (b *Backups) Prune(ctx context.Context, dryRun bool) (p Pruning, err error)
 		}
 	}
 	err = b.withClaim(ctx, func(backups snapshot.Backups) error {
-		if p, err = b.planPrune(ctx, backups); err != nil {
-			return err
-		}
-		if p.Removed, err = b.remove(ctx, p.PrunedArchive); err != nil {
-			return err
-		}
-		p.Deleted, err = backups.Prune(ctx, p.PrunePlan)
+		p, err = b.prune(ctx, backups)
 		return err
 	})
 	return p, err
 }
 
-// planPrune decides what to delete, based on a survey of the destination.
-func (b *Backups) planPrune(ctx context.Context, backups snapshot.Backups) (p Pruning, err error) {
-	s, err := b.Survey(ctx)
+func (b *Backups) previewPrune(ctx context.Context) (Pruning, error) {
+	backups, err := b.backups(ctx)
+	if err != nil {
+		return Pruning{}, err
+	}
+	p, sweep, err := b.planPrune(ctx, backups)
 	if err != nil {
 		return p, err
 	}
+	p.Homes, err = sweep.Count(ctx)
+	return p, err
+}
+
+func (b *Backups) prune(ctx context.Context, backups snapshot.Backups) (Pruning, error) {
+	p, sweep, err := b.planPrune(ctx, backups)
+	if err != nil {
+		return p, err
+	}
+	p.Removed, err = b.remove(ctx, p.PrunedArchive)
+	if err != nil {
+		return p, err
+	}
+	p.Deleted, err = backups.Prune(ctx, p.PrunePlan)
+	if err != nil {
+		return p, err
+	}
+	heldMeanwhile := slices.ContainsFunc(p.Expired(), func(id string) bool { return !slices.Contains(p.Deleted, id) })
+	if heldMeanwhile {
+		return p, nil // the sweep does not know that backup's needs
+	}
+	p.Homes, err = sweep.Run(ctx)
+	return p, cannotDelete(b.c.Store, "the archive of a home", err)
+}
+
+// planPrune decides what to delete, based on a survey of the destination.
+func (b *Backups) planPrune(ctx context.Context, backups snapshot.Backups) (Pruning, *homearchive.Sweep, error) {
+	s, err := b.Survey(ctx)
+	if err != nil {
+		return Pruning{}, nil, err
+	}
 	now := b.replica.RetentionTime()
 	needed, gone := s.expired(record.LogTimeAt(now.Add(-b.current().History)))
-	p.PrunedArchive = gone
-	p.PrunePlan, err = backups.PlanPrune(ctx, b.current().Retention, now, time.UTC, func(x snapshot.Backup) bool {
+	plan, err := backups.PlanPrune(ctx, b.current().Retention, now, time.UTC, func(x snapshot.Backup) bool {
 		return needed[baseName{x.State.Timeline, x.State.Index}]
 	})
-	return p, err
+	if err != nil {
+		return Pruning{}, nil, err
+	}
+	retainOtherTimelines(plan.Verdicts, s.Timeline, now)
+	p := Pruning{PrunePlan: plan, PrunedArchive: gone}
+	sweep, err := b.planSweep(ctx, backups, s, &p, now)
+	return p, sweep, err
 }
 
 // A PrunedArchive lists the parts of the archived log that are no longer needed.

@@ -276,10 +276,18 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 			return err
 		}
 	}
-	check, err := a.Backups.Verify(ctx, at.Backup.ID, level, nil)
+	previous := "" // the backup whose homes need not be read again
+	if passed := at.Verified(depths[level]); passed != nil && !audit {
+		previous = passed.Backup
+	}
+	found, err := a.verifySince(ctx, at.Backup.ID, previous, level, nil)
 	keysWork := isUndecryptable(err) && a.probeKeys(ctx)
 	if keysWork { // either a key was recreated, or it failed only briefly
-		check, err = a.Backups.Verify(ctx, at.Backup.ID, level, nil)
+		found, err = a.verifySince(ctx, at.Backup.ID, previous, level, nil)
+	}
+	check := found.check
+	if found.homeDamage != nil { // WatchHomes raises the alarm, and the next backup replaces the archives
+		a.log.Error("scheduled backup verification found damaged homes", "problem", alarmMessage(found.homeDamage))
 	}
 	if errors.Is(err, errAmbiguous) { // a cluster may start over beside its old backups, so this is no alarm
 		a.log.Warn("scheduled restore drill needed the cluster ID", "problem", alarmMessage(err))
@@ -351,7 +359,7 @@ func (a *Archiver) pruneIfDue(ctx context.Context, pruned *string) error {
 	}
 	*pruned = at.Backup.ID
 	a.log.Info("scheduled prune finished", "backups", len(p.Deleted), "kept", len(p.Verdicts)+len(p.Leftovers)-len(p.Deleted),
-		"segments", len(p.Segments), "segment_bytes", p.Bytes(), "labels", len(p.Labels))
+		"segments", len(p.Segments), "segment_bytes", p.Bytes(), "labels", len(p.Labels), "home_archives", p.Homes.Archives, "home_archive_bytes", p.Homes.Bytes)
 	return nil
 }
 

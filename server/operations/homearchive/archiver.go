@@ -95,7 +95,7 @@ func (a *Archiver) Open(ctx context.Context, f record.Files) (io.ReadCloser, err
 	if err != nil {
 		return nil, err
 	}
-	return objects.Open(ctx, &f)
+	return objects.OpenUnlessDiscarded(ctx, &f)
 }
 
 // A condition compares a home with its latest archive.

@@ -274,7 +274,10 @@ damaged, the command names it and exits with code 7. Each level includes the pre
           for the previous backup with the log archive replayed, if the archive
           covers it. The node's root keys must decrypt the key ring in the
           backup, and the key ring must decrypt every credential and every other
-          sealed value`,
+          sealed value
+
+Every level covers the archives of the homes of stdio servers. To decrypt them, decode
+also needs the node's root keys.`,
 		Example: `  mcpraft backup verify
   mcpraft backup verify 20260512T140210Z-88120-5f3a90c1 --level drill`,
 		Args: cobra.MaximumNArgs(1),
@@ -285,18 +288,34 @@ damaged, the command names it and exits with code 7. Each level includes the pre
 					return err
 				}
 				told := a.Progress("verified", b.Size)
-				check, err := c.VerifyBackup(ctx, b.ID, spec, told.Reach)
+				check, err := c.VerifyBackup(ctx, b.ID, spec, func(bytes int64) {
+					if bytes > b.Size { // the archives of homes follow the state
+						told.At("verified", bytes, 0)
+						return
+					}
+					told.Reach(bytes)
+				})
 				told.End()
 				if err != nil {
 					return err
 				}
-				return a.Show(check, func(p *cli.Page) { p.Line("backup %s verified at level %s", check.ID, check.Level) })
+				return a.Show(check, func(p *cli.Page) { drawCheck(p, check) })
 			})
 		},
 	}
 	cmd.Flags().StringVar(&spec.Level, "level", spec.Level, "verification level: files, decode or drill")
 	_ = cmd.RegisterFlagCompletionFunc("level", cobra.FixedCompletions([]string{"files", "decode", "drill"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
+}
+
+func drawCheck(p *cli.Page, check adminapi.BackupCheck) {
+	p.Line("backup %s verified at level %s", check.ID, check.Level)
+	if check.Homes+check.DiscardedHomes > 0 {
+		p.Line("homes verified: %d", check.Homes)
+	}
+	if check.DiscardedHomes > 0 {
+		p.Line("homes discarded since the backup: %d", check.DiscardedHomes)
+	}
 }
 
 // backupNamed returns the backup whose ID is in args, or the latest backup if args is empty.
@@ -322,6 +341,7 @@ func newBackupPruneCommand(a *cli.App) *cobra.Command {
 		Long: `Delete backups that are outside the node's retention policy (backup.retention), incomplete
 backups, and log archive segments that are not needed to restore any point in time within
 pitr.retention. Backups that are on hold or needed for such a restore are retained.
+The archives of homes are deleted with the last backup or point in time that needs them.
 --dry-run shows whether each backup would be retained, and why.`,
 		Example: `  mcpraft backup prune --dry-run
   mcpraft backup prune`,
@@ -342,6 +362,7 @@ pitr.retention. Backups that are on hold or needed for such a restore are retain
 func drawPruning(p *cli.Page, done adminapi.BackupPruning) {
 	if !done.DryRun {
 		p.Line("deleted %d of %d backups and %d log archive segments (%s)", len(done.Deleted), len(done.Verdicts)+len(done.Leftovers), done.Segments, cli.FormatSize(done.SegmentBytes))
+		drawPrunedHomes(p, done)
 		return
 	}
 	var rows [][]string
@@ -357,6 +378,20 @@ func drawPruning(p *cli.Page, done adminapi.BackupPruning) {
 	}
 	p.Table([]string{"ID", "ACTION", "REASON"}, rows)
 	p.Line("log archive segments to delete: %d (%s)", done.Segments, cli.FormatSize(done.SegmentBytes))
+	drawPrunedHomes(p, done)
+}
+
+func drawPrunedHomes(p *cli.Page, done adminapi.BackupPruning) {
+	action := "deleted"
+	if done.DryRun {
+		action = "to delete"
+	}
+	if done.HomeArchives > 0 {
+		p.Line("archives of homes %s: %d (%s)", action, done.HomeArchives, cli.FormatSize(done.HomeArchiveBytes))
+	}
+	for _, id := range done.UnknownHomes {
+		p.Line("backup %s is damaged, so all earlier archives of homes are retained; for details, run: mcpraft backup verify %[1]s", id)
+	}
 }
 
 func newBackupHoldCommand(a *cli.App) *cobra.Command {
