@@ -108,9 +108,9 @@ const (
 )
 
 // conditionOf compares the home of f, which is bound to this node, with its archive. It opens no file of the home, and
-// does not read the archive. An archive that was deleted, for example because it was damaged, counts as none.
+// does not read the archive. An archive that is missing, or that a verification found damaged, counts as none.
 func (a *Archiver) conditionOf(ctx context.Context, f record.Files) (condition, error) {
-	if f.Archive.ID.IsZero() {
+	if f.Archive.ID.IsZero() || f.Archive.Damaged {
 		return homeUnarchived, nil
 	}
 	objects, err := a.objects()

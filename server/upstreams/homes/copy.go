@@ -53,7 +53,7 @@ func (s *Store) Archived(ctx context.Context, f record.Files) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if f.Archive.ID.IsZero() || f.Archive.Damaged || m.Archived.ID != f.Archive.ID {
+	if f.Archive.ID.IsZero() || m.Archived.ID != f.Archive.ID {
 		return false, nil
 	}
 	summary, err := s.survey(ctx, f.ID)
