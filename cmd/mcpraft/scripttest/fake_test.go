@@ -209,9 +209,16 @@ func (f *fakeCluster) handler(node string) http.Handler {
 	})
 	handle("POST /v1/cluster/members/{node}/promote", true, f.changeMember(func(m *adminapi.Member) { m.Voter = true }))
 	handle("POST /v1/cluster/members/{node}/demote", true, f.changeMember(func(m *adminapi.Member) { m.Voter = false }))
-	handle("DELETE /v1/cluster/members/{node}", true, func(r *http.Request) (any, error) {
-		f.members = slices.DeleteFunc(f.members, func(m adminapi.Member) bool { return m.Node == r.PathValue("node") })
-		return adminapi.MemberChange{Node: r.PathValue("node")}, nil
+	handle("POST /v1/cluster/members/{node}/decommission", true, func(r *http.Request) (any, error) {
+		var spec adminapi.DecommissionSpec
+		if err := json.NewDecoder(r.Body).Decode(&spec); err != nil {
+			return nil, err
+		}
+		if !spec.DryRun {
+			f.members = slices.DeleteFunc(f.members, func(m adminapi.Member) bool { return m.Node == r.PathValue("node") })
+		}
+		result, err := json.Marshal(adminapi.Decommission{Node: r.PathValue("node"), DryRun: spec.DryRun})
+		return adminapi.WorkLine{Result: result}, err
 	})
 	handle("GET /v1/cluster/leader", false, func(*http.Request) (any, error) { return f.leaderNow(), nil })
 	handle("POST /v1/cluster/leader", true, f.transfer)

@@ -72,6 +72,7 @@ func (e *Evacuation) Check(ctx context.Context) (count int, err error) {
 
 // checkDisk has the node bind all its files, and returns an error if it has unused copies or lacks a home.
 func (e *Evacuation) checkDisk(ctx context.Context) error {
+	e.job.call.ReportStep("checking the files on %s", e.node)
 	report, err := e.job.query(ctx, e.node, homes.Query{Scan: true, Unused: true})
 	if err != nil {
 		return fault.New(fault.Conflict, "cannot remove node %s: cannot check its files: %s", e.node, fault.As(err).Message).
