@@ -76,7 +76,7 @@ func drawHomesAtRisk(p *cli.Page, homes *adminapi.HomeBackups) {
 		p.Line("  Changed: %s, whose changes since as early as %s would be lost.", cli.Plural(homes.Changed, "home"), homes.ChangedSince)
 	}
 	if homes.Unknown > 0 {
-		p.Line("  Unknown: %s, which %s could not check in time.", cli.Plural(homes.Unknown, "home"), strings.Join(homes.UnknownNodes, ", "))
+		p.Line("  Unknown: %s, which %s could not check.", cli.Plural(homes.Unknown, "home"), strings.Join(homes.UnknownNodes, ", "))
 	}
 	for _, problem := range homes.Problems {
 		p.Line("  %s", problem.String())
