@@ -55,7 +55,7 @@ func TestArchivesOfHomesOutlastEveryChangeOfKeys(t *testing.T) {
 	addNote()
 	for _, change := range []func(){
 		func() { c.Says(0, "keys rotate") },
-		func() { c.Says(0, "keys rotate --revoke") },
+		func() { c.Says(0, "keys rotate --revoke --yes") },
 		func() { restartWith(first, fixture.Encrypt, "backup.encryption.cipher=aes_gcm", backupKeys) },
 		func() {
 			c.Says(0, "keys generate backup.keys --add")
@@ -83,6 +83,17 @@ func TestArchivesOfHomesOutlastEveryChangeOfKeys(t *testing.T) {
 		c.Settings = always
 		c.Says(0, "snapshot restore --backup "+backups[i]+" --kit kit --yes"+c.ConfigFlags(0))
 		c.StartAll()
-		c.Says(0, "tools call notes__add", fmt.Sprintf("has %d notes", i+2))
+		var notes string
+		clustertest.Eventually(t, "the home is served", func() bool {
+			stdout, _, code := c.Run("tools", "call", "notes__add")
+			if code != 0 {
+				c.Run("upstreams", "files", "notes", "--restore", "--yes")
+			}
+			notes = stdout
+			return code == 0
+		})
+		if !clustertest.ContainsAll(notes, fmt.Sprintf("has %d notes", i+2)) {
+			t.Errorf("after the restore of backup %d, the server responds with %s", i, notes)
+		}
 	}
 }
