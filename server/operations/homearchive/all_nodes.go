@@ -199,7 +199,7 @@ func (a *Archiver) requestPass(id record.ID) *pass {
 	return a.requested
 }
 
-// isUploading reports whether any upload makes progress. A pass can be waiting for an upload of an earlier pass.
+// isUploading reports whether any upload makes progress. A pass can be waiting for the slot of such an upload.
 func (a *Archiver) isUploading() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

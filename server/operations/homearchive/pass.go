@@ -110,13 +110,13 @@ func (a *Archiver) visit(ctx context.Context, p *pass, at attempt) {
 	if ctx.Err() != nil {
 		return
 	}
+	defer p.advance()
 	if earlier := a.uploadOf(at.home); earlier != nil { // its copy can lack writes from before this pass
 		if earlier.stalled() || !p.postpone(at) {
 			p.failed.Add(1)
 		}
 		return
 	}
-	defer p.advance()
 	f, err := a.binding(ctx, at.home)
 	if err == nil {
 		err = a.archiveIfChanged(ctx, p, f)

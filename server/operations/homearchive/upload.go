@@ -135,8 +135,10 @@ func (a *Archiver) startUpload(ctx context.Context, p *pass, f record.Files) (*u
 
 func (a *Archiver) endUpload(u *upload) {
 	u.copied.Close()
-	u.pass.advance()
 	a.mu.Lock()
+	if a.requested != nil { // it can have waited for this upload
+		a.requested.advance()
+	}
 	delete(a.uploads, keyOf(u.files.ID))
 	a.mu.Unlock()
 	<-a.uploadSlots
