@@ -198,7 +198,7 @@ func TestEveryCommandHasRowsOrIsUpkeep(t *testing.T) {
 		PutOriginCheck PutCalls DropCalls StagePage SwapSlice FailSlice DropPages ArchiveAdvance NoteBackup NoteVerification SealCredential SealUpstream RecordSharedKey NoteUsage AnchorAudit NoteSinks
 		UpdateConnections BeginRefresh FinishRefresh AdvanceSignIn PurgeSignIns StageChanges PutTaint RequestApproval UseApproval ReturnApproval PurgeApprovals
 		AddUsage MaintainUsage RecordDirectoryRequest BindFiles ClearFiles BeginTransfer RecordHomeArchive ResealHomeArchives
-		UpdateHomeArchives CreateTask UpdateTask StageTaskPage EndTask PurgeTasks ObserveUsers PurgeUsers RecordIssuer`)
+		UpdateHomeArchives RecoverHomes CreateTask UpdateTask StageTaskPage EndTask PurgeTasks ObserveUsers PurgeUsers RecordIssuer`)
 	for _, row := range kinds {
 		if row.make != nil && (row.action == "") != slices.Contains(upkeep, row.name) {
 			t.Errorf("%s has the action %q: what administrators change has one, what the cluster does by itself, and what programs do many times a second, is listed here", row.name, row.action)

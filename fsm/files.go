@@ -171,7 +171,7 @@ func (c *MoveFiles) apply(t *tx) Outcome {
 		f.Node = c.To
 		f.Since = t.now
 		f.Transfer = record.HomeTransfer{}
-		f.Recovered = false
+		f.Recovered = record.HomeRecovery{}
 	}
 	for _, node := range append([]string{c.From}, c.Others...) {
 		f.Former = withFormer(f.Former, record.FormerFiles{Node: node, At: t.now, Moved: c.To != ""})

@@ -92,7 +92,7 @@ func (c *EndTransfer) apply(t *tx) Outcome {
 	f.Former = withoutFormer(f.Former, transfer.To)
 	f.Node = transfer.To
 	f.Since = t.now
-	f.Recovered = false
+	f.Recovered = record.HomeRecovery{}
 	t.saveFiles(from, &f)
 	return accept()
 }
@@ -140,7 +140,7 @@ func namesArchiveOrTransfer(p *Proposal) bool {
 		return c.Former.Retained
 	case *BindFiles:
 		f := &c.Files
-		hasState := f.Created != 0 || f.Discarded != 0 || f.Recovered || f.Transfer != record.HomeTransfer{}
+		hasState := f.Created != 0 || f.Discarded != 0 || !f.Recovered.IsZero() || f.Transfer != record.HomeTransfer{}
 		retains := slices.ContainsFunc(f.Former, func(former record.FormerFiles) bool { return former.Retained })
 		return hasState || retains || !reflect.ValueOf(f.Archive).IsZero()
 	}

@@ -224,6 +224,7 @@ func goldenCommands() []Command {
 		&ResealHomeArchives{Archives: []ResealedArchive{{Home: record.FilesID{Alias: "notes", User: p}, Archive: record.ID{2}, Key: []byte{7}}}},
 		&UpdateHomeArchives{ID: record.FilesID{Alias: "notes", User: p}, Deleted: 5, Verified: record.ID{2}, Damaged: true},
 		&DiscardCopy{ID: record.FilesID{Alias: "notes", User: p}, Node: "n1"},
+		&RecoverHomes{Node: "n1", Present: []string{"notes/shared"}, Undecryptable: []string{"wiki/shared"}},
 		&SetClockOffsets{Offsets: record.ClockOffsets{{From: 5 << 16, AheadMS: 3, Found: 6 << 16}}},
 		&PutOriginCheck{Check: record.OriginCheck{
 			Alias: "wiki", Pinned: "corp com.example/wiki@1 d", Status: record.OriginDeprecated, Message: "use 2", Latest: "2", Checked: 5, Attempted: 6, Error: "HTTP 503",
@@ -448,6 +449,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/files_archive.txt
 		case *UpdateHomeArchives:
 			continue // see scripts/files_archive_update.txt
+		case *RecoverHomes:
+			continue // see merge_files_test.go
 		case *SetClockOffsets:
 			continue // see TestDatesAreRightAfterClocksAreCorrected in test/cluster
 		case *PutOriginCheck:

@@ -18,6 +18,9 @@ type LaterState struct {
 	tables  map[tableID]map[string][]byte // values by key
 	tokens  map[record.LogTime][]string   // API tokens by the time of their change events
 	events  map[record.ObjectID]uint64    // number of each record's last change event; no name stands for the whole kind
+
+	began record.LogTime // of its timeline; see View.RecoveredAt
+	ended record.LogTime
 }
 
 // LaterState copies the records that a Merge needs into memory.
@@ -36,8 +39,20 @@ func (v *View) LaterStateBeyond(restored *View, others []*LaterState) (*LaterSta
 	if err != nil {
 		return nil, err
 	}
-	s := &LaterState{v.meta.ClusterVersion, hold != nil, make(map[tableID]map[string][]byte), make(map[record.LogTime][]string), make(map[record.ObjectID]uint64)}
-	filters := map[tableID]merger{tableApprovalArguments: nil, tableOwnership: nil, tableOperationPage: nil, tablePresence: nil}
+	began, err := v.RecoveredAt()
+	if err != nil {
+		return nil, err
+	}
+	s := &LaterState{
+		version: v.meta.ClusterVersion,
+		held:    hold != nil,
+		tables:  make(map[tableID]map[string][]byte),
+		tokens:  make(map[record.LogTime][]string),
+		events:  make(map[record.ObjectID]uint64),
+		began:   began,
+		ended:   v.meta.LogTime,
+	}
+	filters := map[tableID]merger{tableApprovalArguments: nil, tableOwnership: nil, tableOperationPage: nil, tableLockPage: nil, tablePresence: nil}
 	kinds := make(map[tableID][]recordKind)
 	for _, k := range recordKinds() {
 		if k.records != nil {
@@ -130,6 +145,12 @@ type Merge struct {
 
 	// Keys preserves a revocation of the cluster's keys. If Keys is nil, a changed key ring is only listed.
 	Keys KeyRevoker
+
+	// Point is the log time of the last restored change.
+	Point record.LogTime
+
+	// Homes, if not nil, marks every home, so that it returns from its archive if its node lacks it. At is ignored.
+	Homes *record.HomeRecovery
 }
 
 // A Treatment is what a Merge does with a Difference.
@@ -162,15 +183,26 @@ func (c Merge) Plan(view *View, now record.LogTime) ([]Difference, error) {
 func (c Merge) run(t *tx, restored *View) ([]Difference, error) {
 	m := &merging{Merge: c, t: t, restored: restored, listed: make(map[string]bool)}
 	version := t.meta.ClusterVersion
+	successors, err := c.successors(restored)
+	if err != nil {
+		return nil, err
+	}
+	inUse := m.upstreamsWithFiles(successors)
+	m.serveFiles(inUse, false)
 	for _, m.kind = range recordKinds() {
 		if m.kind.records == nil {
 			continue
 		}
-		for _, m.later = range c.Later {
+		states := c.Later
+		if m.kind.name == nameFiles {
+			states = successors
+		}
+		for _, m.later = range states {
 			m.mergeKind(restored)
 		}
 		m.settleGroupNames()
 	}
+	m.serveFiles(inUse, true)
 	m.mergePresences()
 	m.listOpenApprovals(restored)
 	m.mergeVersionHold(version)

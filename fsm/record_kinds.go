@@ -33,6 +33,7 @@ const (
 	nameConnection = "connection"
 	nameApproval   = "approval"
 	nameUser       = "user"
+	nameFiles      = "files"
 )
 
 // recordKinds returns all record kinds, in the order in which a restore merges them.
@@ -97,7 +98,8 @@ func recordKinds() []recordKind {
 		declare("audit log", rewind, none, nil, tableChangeLog, tableChangeRow, tableAuditHead, tableAuditNumbering, tableAuditLosses, tableSinkCursors),
 		declare("usage history", rewind, none, nil, tableUserUsage, tableServerUsage, tableUsageHistory, tableTokenUsage, tableToolAges),
 		declare("archive", rewind, none, nil, tableArchive, tableLabel, tableLabelCount),
-		declare("files", rewind, none, nil, tableFiles, tableFilesCount, tableMoves), // the nodes announce their files again
+		declare(nameFiles, carry, none, compared(&files, filesName, mergeFiles), tableFiles, tableFilesCount),
+		declare("process move", rewind, none, nil, tableMoves),
 		declare("origin check", rewind, none, nil, tableOriginCheck),
 		declare("member", rewind, none, nil, tableMember, tableEpoch, tableClaim),
 		declare("producer", rewind, none, nil, tableProducer, tableWindow, tableProducerOfNode),

@@ -60,9 +60,9 @@ func (u *Upstream) validateFiles(p *problems) {
 // A FilesID identifies the files of one holder at a stdio upstream. Without a user, it identifies the files that all
 // users share: the home of a shared process, and the paths that the command names.
 type FilesID struct {
-	Alias  string    `cbor:"1,keyasint"`
-	User   Principal `cbor:"2,keyasint,omitzero"`
-	Holder Holder    `cbor:"3,keyasint,omitzero"`
+	Alias  string    `cbor:"1,keyasint" merge:"merged"`
+	User   Principal `cbor:"2,keyasint,omitzero" merge:"merged"`
+	Holder Holder    `cbor:"3,keyasint,omitzero" merge:"merged"`
 }
 
 // SharedFiles is the owner of the files that all users share.
@@ -113,54 +113,70 @@ func FilesOwner(slot string) string {
 // Files binds processes to the node that has their files. Shared files bind all processes of the upstream whose
 // users have no home on another node.
 type Files struct {
-	ID    FilesID `cbor:"1,keyasint"`
-	Node  string  `cbor:"2,keyasint,omitempty"` // "" if the files were discarded
-	Since LogTime `cbor:"3,keyasint,omitempty"` // when Node was set
+	ID    FilesID `cbor:"1,keyasint" merge:"merged"`
+	Node  string  `cbor:"2,keyasint,omitempty" merge:"merged"` // "" if the files were discarded
+	Since LogTime `cbor:"3,keyasint,omitempty" merge:"merged"` // when Node was set
 
-	Home    bool     `cbor:"4,keyasint,omitempty"` // the home directory has had a file
-	Paths   []string `cbor:"5,keyasint,omitempty"` // outside the home; only for shared files
-	Written bool     `cbor:"6,keyasint,omitempty"` // the server has changed a path that is not a directory in its arguments
+	Home    bool     `cbor:"4,keyasint,omitempty" merge:"merged"` // the home directory has had a file
+	Paths   []string `cbor:"5,keyasint,omitempty" merge:"merged"` // outside the home; only for shared files
+	Written bool     `cbor:"6,keyasint,omitempty" merge:"merged"` // the server has changed a path that is not a directory in its arguments
 
-	Former []FormerFiles `cbor:"7,keyasint,omitempty"`
+	Former []FormerFiles `cbor:"7,keyasint,omitempty" merge:"merged"`
 
-	FirstUsed LogTime `cbor:"8,keyasint,omitempty"` // when a user's home was created; 0 before cluster version 9
+	FirstUsed LogTime `cbor:"8,keyasint,omitempty" merge:"merged"` // when a user's home was created; 0 before cluster version 9
 
-	Created   LogTime      `cbor:"9,keyasint,omitempty"` // when the files were first bound; 0 before cluster version 9
-	Transfer  HomeTransfer `cbor:"10,keyasint,omitzero"`
-	Archive   HomeArchive  `cbor:"11,keyasint,omitzero"`  // the latest
-	Discarded LogTime      `cbor:"12,keyasint,omitempty"` // the archives from before this time have yet to be deleted
-	Recovered bool         `cbor:"13,keyasint,omitempty"` // Node has not confirmed its home since the cluster was restored
+	Created   LogTime      `cbor:"9,keyasint,omitempty" merge:"merged"` // when the files were first bound; 0 before cluster version 9
+	Transfer  HomeTransfer `cbor:"10,keyasint,omitzero" merge:"merged"`
+	Archive   HomeArchive  `cbor:"11,keyasint,omitzero" merge:"merged"`  // the latest
+	Discarded LogTime      `cbor:"12,keyasint,omitempty" merge:"merged"` // the archives from before this time have yet to be deleted
+	Recovered HomeRecovery `cbor:"13,keyasint,omitzero" merge:"merged"`  // set until Node has the home after a restore of the cluster
 }
+
+// A HomeRecovery describes the restore of the cluster after which a home has not been found yet.
+type HomeRecovery struct {
+	At LogTime `cbor:"1,keyasint,omitempty" merge:"rewound"`
+
+	// NewMachine is set if the restore ran on a machine without data of the cluster. The former nodes then count as
+	// lost, unless one of them returns with a home.
+	NewMachine bool `cbor:"2,keyasint,omitempty" merge:"rewound"`
+
+	// Uncertain is set if the restore ran in place and could not read the later bindings. A missing home may then have
+	// been moved or discarded, so only an administrator restores its archive.
+	Uncertain bool `cbor:"3,keyasint,omitempty" merge:"rewound"`
+}
+
+// IsZero reports whether r is the zero value.
+func (r HomeRecovery) IsZero() bool { return r == HomeRecovery{} }
 
 // A HomeTransfer is a copy of a home that is in progress. No process starts in the home meanwhile.
 type HomeTransfer struct {
-	ID      ID     `cbor:"1,keyasint,omitzero"`
-	To      string `cbor:"2,keyasint,omitempty"`
-	Archive ID     `cbor:"3,keyasint,omitzero"` // the source of a restore; zero for a move
+	ID      ID     `cbor:"1,keyasint,omitzero" merge:"rewound"`
+	To      string `cbor:"2,keyasint,omitempty" merge:"rewound"`
+	Archive ID     `cbor:"3,keyasint,omitzero" merge:"rewound"` // the source of a restore; zero for a move
 }
 
 // A HomeArchive is a sealed copy of a home in the backup destination.
 type HomeArchive struct {
-	ID    ID      `cbor:"1,keyasint,omitzero"`
-	At    LogTime `cbor:"2,keyasint,omitempty"` // when the home was copied
-	Key   []byte  `cbor:"3,keyasint,omitempty"` // sealed by the key ring
-	Bytes int64   `cbor:"4,keyasint,omitempty"` // in the home's regular files
-	Files int64   `cbor:"5,keyasint,omitempty"`
+	ID    ID      `cbor:"1,keyasint,omitzero" merge:"merged"`
+	At    LogTime `cbor:"2,keyasint,omitempty" merge:"merged"` // when the home was copied
+	Key   []byte  `cbor:"3,keyasint,omitempty" merge:"merged"` // sealed by the key ring
+	Bytes int64   `cbor:"4,keyasint,omitempty" merge:"merged"` // in the home's regular files
+	Files int64   `cbor:"5,keyasint,omitempty" merge:"merged"`
 
-	Stored      int64   `cbor:"6,keyasint,omitempty"` // the size of the object
-	HomeCreated LogTime `cbor:"7,keyasint,omitempty"` // from the home's marker; identifies the holder of a home from before cluster version 9
+	Stored      int64   `cbor:"6,keyasint,omitempty" merge:"merged"` // the size of the object
+	HomeCreated LogTime `cbor:"7,keyasint,omitempty" merge:"merged"` // from the home's marker; identifies the holder of a home from before cluster version 9
 
-	Damaged bool `cbor:"8,keyasint,omitempty"` // a verification could not read it, so the next backup replaces it
+	Damaged bool `cbor:"8,keyasint,omitempty" merge:"merged"` // a verification could not read it, so the next backup replaces it
 }
 
 // FormerFiles requires a node to give up its copy of the files, unless it has created that copy after At.
 type FormerFiles struct {
-	Node  string  `cbor:"1,keyasint"`
-	At    LogTime `cbor:"2,keyasint"`
-	Moved bool    `cbor:"3,keyasint,omitempty"` // the node renames the copy instead of deleting it
+	Node  string  `cbor:"1,keyasint" merge:"merged"`
+	At    LogTime `cbor:"2,keyasint" merge:"merged"`
+	Moved bool    `cbor:"3,keyasint,omitempty" merge:"merged"` // the node renames the copy instead of deleting it
 
 	// Retained is set if an archive has replaced the copy, which can be newer. The node does not change or serve it.
-	Retained bool `cbor:"4,keyasint,omitempty"`
+	Retained bool `cbor:"4,keyasint,omitempty" merge:"merged"`
 }
 
 // ArchiveBinding returns the text to which the key of f.Archive is bound.

@@ -139,7 +139,7 @@ func (a *Archiver) archiveIfChanged(ctx context.Context, p *pass, f record.Files
 	if f.Node != a.c.Self || !f.Home {
 		return errMoved
 	}
-	if f.Recovered || !f.Transfer.Archive.IsZero() { // the directory can be incomplete, or another home
+	if !f.Recovered.IsZero() || !f.Transfer.Archive.IsZero() { // the directory can be incomplete, or another home
 		return fault.New(fault.Conflict, "it is being restored")
 	}
 	state, err := a.conditionOf(ctx, f)

@@ -302,7 +302,7 @@ func (s *Store) checkBrowsing(ctx context.Context, id record.FilesID, mode raftn
 	}
 
 	_, left := home.FormerOn(s.c.Self)
-	inTransit := home.Recovered || home.Transfer != record.HomeTransfer{}
+	inTransit := !home.Recovered.IsZero() || home.Transfer != record.HomeTransfer{}
 	if left || inTransit || home.Node != s.c.Self {
 		return fault.New(fault.Unavailable, "cannot read your files: they are being moved or restored").
 			WithHint("try again in a minute; an administrator can run: mcpraft upstreams files %s", id.Alias)
