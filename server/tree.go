@@ -78,6 +78,7 @@ func (s *dataPlane) superviseDataPlane() branches {
 	children.Add("lease", s.placement.Run, supervise.Permanent)
 	children.Add("files", s.homes.Run, supervise.Permanent)
 	children.Add("home archives", s.homeArchiver.Run, supervise.Permanent)
+	children.Add("returning homes", s.homes.RunReturns, supervise.Permanent)
 	children.Add("leavers", s.leavers.Run, supervise.Permanent)
 	core := supervise.New("core", supervise.OneForAll, o)
 	core.AddSupervisor(registry)

@@ -68,6 +68,7 @@ var (
 	HomeReceive = row(441, transfers)
 	HomeChunk   = row(442, transfers)
 	HomeRestore = row(443, transfers)
+	HomeFind    = row(448, shared)
 
 	HomeArchivePass  = row(445, shared)
 	HomeArchiveCheck = row(446, shared)

@@ -70,6 +70,13 @@ type FilesOnNode struct {
 	Archived      uint32 `cbor:"6,keyasint,omitempty" json:"archived,omitempty"`
 	OldestArchive Time   `cbor:"7,keyasint,omitempty" json:"oldest_archive,omitzero"`
 	NewestArchive Time   `cbor:"8,keyasint,omitempty" json:"newest_archive,omitzero"`
+
+	// Set while the homes return by themselves after a restore of the cluster.
+	Returning bool `cbor:"9,keyasint,omitempty" json:"returning,omitempty"`
+
+	// Why one of the homes has not returned after a restore of the cluster, and the next step.
+	ReturnError string `cbor:"10,keyasint,omitempty" json:"return_error,omitempty"`
+	ReturnHint  string `cbor:"11,keyasint,omitempty" json:"return_hint,omitempty"`
 }
 
 // A Move is a start of a process on another node than before.

@@ -20,6 +20,15 @@ func ofFiles(u *adminapi.Upstream) (list []adminapi.Problem) {
 			effect = "cannot serve files"
 			detail = ownersOf(&f) + " " + describeLoss(&f) + "; " + describeArchives(&f)
 			next = afterLoss(&f, command)
+			if f.ReturnError != "" {
+				detail += "; " + f.ReturnError
+				next = callcause.Run("The nodes keep trying; "+f.ReturnHint+". To list the files,", command)
+			} else if f.Returning {
+				level = adminapi.ProblemWarn
+				effect = "is restoring files"
+				detail = ownersOf(&f) + " from " + f.Node + " are returning after the restore of the cluster; " + describeArchives(&f)
+				next = callcause.Run("Their calls wait meanwhile. To follow the progress,", command)
+			}
 		case adminapi.FilesStranded:
 			effect = "serves some users without the shared files"
 			detail = ownersOf(&f) + " are on " + f.Node + ", apart from the files that all users share"

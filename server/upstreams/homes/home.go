@@ -155,6 +155,9 @@ func (h *Home) register(ctx context.Context, u *record.Upstream, c *process.Comm
 	if !own.Transfer.ID.IsZero() {
 		return ErrElsewhere
 	}
+	if err := s.checkReturned(&own); err != nil {
+		return err
+	}
 	if err := h.verify(); err != nil {
 		return err
 	}

@@ -59,6 +59,8 @@ type Report struct {
 	Copies     []Leftover `cbor:"13,keyasint,omitempty"`
 	NextCopy   string     `cbor:"14,keyasint,omitempty"` // the CopyQuery.After of the next page; "" after the last
 	ScanError  string     `cbor:"15,keyasint,omitempty"` // the node can have files that it has not bound or reported
+
+	Returns []Return `cbor:"18,keyasint,omitempty"`
 }
 
 // A Size summarizes the regular files of one owner.
@@ -107,6 +109,7 @@ func (s *Store) report(ctx context.Context, q Query) (r Report, err error) {
 	r.Dir = filepath.Join(s.c.Dir, "files")
 	r.Leaving = s.leaving()
 	r.Sizes = make(map[string]Size)
+	r.Returns = s.returns.report()
 	r.Missing, err = s.missingFiles(ctx, q.Alias)
 	if err != nil {
 		return r, err

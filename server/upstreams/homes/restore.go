@@ -48,6 +48,11 @@ func (s *Store) restore(ctx context.Context, t Transfer) (Transferred, error) {
 	}
 	return s.runTransfer(ctx, t, archive.ID, func(id record.ID, index uint64) (hometar.Size, error) {
 		stream, err := s.c.OpenArchive(ctx, f)
+		if fault.Of(err) == fault.NotFound {
+			return size, fault.New(fault.NotFound, "its archive is not in the backup destination of node %s", s.c.Self).
+				WithHint("check backup.destination; if the archive was pruned, restore a later backup, or start again with an empty home: "+
+					"mcpraft upstreams files %s --id %s --discard", t.ID.Alias, t.ID.Owner())
+		}
 		if err != nil {
 			return size, err
 		}

@@ -74,6 +74,7 @@ type Store struct {
 	reserved   hometar.Size // see reserveRoom
 
 	stagingCleared sync.Once
+	returns        *returns
 }
 
 type key struct{ alias, owner string }
@@ -128,6 +129,7 @@ func New(node Node, command func(context.Context, *record.Upstream) (process.Com
 		transfers:  make(map[key]*runningTransfer),
 
 		changedAfter: changedAfter,
+		returns:      newReturns(),
 	}
 	node.Handle(opQuery.ServedBy(func(ctx context.Context, _ peer.From, q Query) (Report, error) { return s.report(ctx, q) }))
 	node.Handle(opMove.ServedBy(func(ctx context.Context, _ peer.From, t Transfer) (Transferred, error) { return s.send(ctx, t) }))
@@ -135,6 +137,7 @@ func New(node Node, command func(context.Context, *record.Upstream) (process.Com
 	node.Handle(opReceive.ServedBy(s.serveReceive))
 	node.Handle(opReadChunk.ServedBy(s.readChunk))
 	node.Handle(opLocate.ServedBy(func(ctx context.Context, _ peer.From, c Change) (Location, error) { return s.locate(ctx, c), nil }))
+	node.Handle(opFind.ServedBy(s.serveFind))
 	node.Watch(s.watch)
 	return s
 }

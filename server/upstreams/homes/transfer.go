@@ -159,14 +159,26 @@ func (s *Store) mustCancel(f *record.Files) bool {
 	return f.Transfer.To == s.c.Self || hasHome
 }
 
-// Transferring reports whether the home of the process in slot is being moved or restored.
+// Transferring reports whether the home of the process in slot is being moved or restored. A home that is
+// missing after a restore of the cluster then returns before the others.
 func (s *Store) Transferring(alias, slot string) bool {
+	f, _ := s.binding(keyOfSlot(alias, slot)) // as in Shared
+	if !f.Transfer.ID.IsZero() {
+		return true
+	}
+	if f.Node != s.c.Self {
+		return !f.Recovered.IsZero() // that node reports a failure
+	}
+	return errors.Is(s.checkReturned(&f), ErrElsewhere)
+}
+
+// keyOfSlot returns the key of the home of the process in slot.
+func keyOfSlot(alias, slot string) key {
 	owner := record.FilesOwner(slot)
 	if owner == "" {
 		owner = record.SharedFiles
 	}
-	f, _ := s.binding(key{alias, owner}) // as in Shared
-	return !f.Transfer.ID.IsZero()
+	return key{alias, owner}
 }
 
 // dirs returns the directories that a copy of the home id must have.

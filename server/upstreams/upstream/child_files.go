@@ -45,6 +45,16 @@ func (up *upstream) awaitsTransfer(k sessionKey) bool {
 	return up.keepsFiles() && files != nil && files.Transferring(up.rec.Alias, k.childSlot())
 }
 
+// awaitReturn waits while the caller's home returns from a node that a restore of the cluster has left behind.
+func (up *upstream) awaitReturn(ctx context.Context, c *Caller) error {
+	files := up.ups.hosting.files
+	if !up.keepsFiles() || files == nil {
+		return nil
+	}
+	k, _ := up.keyFor(c)
+	return files.AwaitReturn(ctx, up.rec.Alias, k.childSlot())
+}
+
 // isMisplaced reports whether the process in slot has files on another node.
 func (up *upstream) isMisplaced(slot string) bool {
 	node := up.filesNode(slot)

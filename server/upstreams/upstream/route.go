@@ -35,6 +35,9 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 	var lastNode string
 	var reclaimed bool
 	var full []string // nodes without memory for the process
+	if err := up.awaitReturn(ctx, c); err != nil {
+		return none, up.recordOutcome(err)
+	}
 	for until := time.Now().Add(up.failoverTimeout()); ; {
 		k, _ := up.keyFor(c)
 		waiting, cancel := context.WithDeadline(ctx, until)

@@ -85,13 +85,15 @@ func (h *Handlers) summarizeFiles(ctx context.Context, view *fsm.View) map[strin
 			sharedNodes[f.ID.Alias] = f.Node
 		}
 	}
-	nodes := slices.DeleteFunc(slices.Clone(members), func(node string) bool { return !involved[node] })
+	adopting := slices.ContainsFunc(bound, func(f record.Files) bool { return f.Recovered.NewMachine })
+	nodes := slices.DeleteFunc(slices.Clone(members), func(node string) bool { return !involved[node] && !adopting })
 	reports := h.queryFiles(ctx, nodes, func(string) homes.Query { return homes.Query{} })
 
 	all := make(filesSummary)
 	for _, f := range bound {
 		on := all.add(f.ID, f.Node, reports.stateOf(&f, sharedNodes[f.ID.Alias]))
 		on.Removed = !slices.Contains(members, f.Node)
+		reports.describeReturn(&f, on)
 		if !f.Archive.ID.IsZero() {
 			at := adminapi.TimeAt(view.Date(f.Archive.At))
 			on.Archived++
