@@ -223,11 +223,7 @@ func (p *Plan) Inspect(ctx context.Context, scratch string, use func(*fsm.View) 
 	if _, err := p.Run(ctx, Target{Dir: scratch}); err != nil {
 		return err
 	}
-	m, err := fsm.OpenReadOnly(scratch, fsm.Options{FS: fs})
-	if err != nil {
-		return err
-	}
-	return errors.Join(inspect(m, use), m.Close())
+	return InspectDir(fs, scratch, use)
 }
 
 // Finish completes the recovered state in dir with the recovery that decide returns for it. Every

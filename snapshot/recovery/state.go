@@ -68,6 +68,15 @@ func recordRootKeys(v *fsm.View, s *snapshot.State) error {
 	return err
 }
 
+// InspectDir calls use with the restored state in dir.
+func InspectDir(fs vfs.FS, dir string, use func(*fsm.View) error) error {
+	m, err := fsm.OpenReadOnly(dir, fsm.Options{FS: fs})
+	if err != nil {
+		return err
+	}
+	return errors.Join(inspect(m, use), m.Close())
+}
+
 // Amend applies additional commands to the restored state in dir, as if they were new log entries.
 // The decide function inspects the state and returns the commands, if any. If the state machine
 // rejects a command, Amend returns an error and leaves the state partly amended, and the caller

@@ -20,13 +20,17 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
 
 // auditFromHelp is shared by the help of both restore commands.
-const auditFromHelp = `Each node keeps the homes of its stdio servers, and the audit log in the data that
-"offline move-aside" has moved. If that data is elsewhere, pass it with --audit-from.
-Backups do not contain the audit events of requests.`
+const auditFromHelp = `Each node keeps the homes of its stdio servers. A home that no node has returns from its
+archive once the cluster runs.
+
+Each node also keeps the audit log in the data that "offline move-aside" has moved. If
+that data is elsewhere, pass it with --audit-from. Backups do not contain the audit
+events of requests.`
 
 // dryRunHelp describes --dry-run for every command that recovers a cluster.
 const dryRunHelp = "run every step in a scratch directory inside the data directory, and show the plan"
@@ -38,8 +42,9 @@ type bootstrapTarget struct {
 	keys RestoredKeys
 
 	keepRevocations bool
-	auditFrom       string      // previous data directory, or ""
-	formerAudit     formerAudit // audit log to import; set by startReport
+	auditFrom       string          // previous data directory, or ""
+	formerAudit     formerAudit     // audit log to import; set by startReport
+	report          *RecoveryReport // set by startReport
 
 	encryption config.AtRest // from the configuration, if one was read
 }
@@ -80,6 +85,19 @@ func (p *bootstrapTarget) complete(a *cli.App, from *nodeconf.ConfigFlags) error
 	return record.ValidNode(p.node)
 }
 
+// sandboxDir returns the directory in which the restored node looks for homes. A copy beside the node has its own.
+func (p *bootstrapTarget) sandboxDir() string {
+	var c config.Config
+	if p.keys.Config != nil {
+		dataDir, _ := filepath.Abs(p.keys.Config.Node.DataDir) // complete has found the working directory
+		if dataDir == p.into {
+			return p.keys.Config.SandboxDir()
+		}
+	}
+	c.Node.DataDir = p.into
+	return c.SandboxDir()
+}
+
 // stage locks the directory. It fails if the directory holds data or is not writable.
 func (p *bootstrapTarget) stage() (*raftnode.Staging, error) {
 	return raftnode.StageRestore(raftnode.OfflineConfig{Dir: p.into})
@@ -92,6 +110,9 @@ func (p *bootstrapTarget) startReport(r *RecoveryReport, h *recovery.History, cl
 	for _, dir := range raftnode.PreviousData(p.into, cluster) {
 		r.former = append(r.former, raftnode.OfflineConfig{Dir: dir, Roots: p.keys.ring.OpeningKit(p.keys.kit)})
 	}
+	r.kit = p.keys.kit
+	r.homes = &record.HomeRecovery{NewMachine: len(r.former) == 0 && !homes.HasAny(p.sandboxDir())}
+	p.report = r
 	if r.AuditFrom == "" {
 		return nil
 	}
@@ -133,7 +154,10 @@ func (p *bootstrapTarget) bootstrap(a *cli.App, s *raftnode.Staging, dryRun bool
 		if err := finish(fs, done.Dir); err != nil {
 			return err
 		}
-		return p.keys.Settle(fs, done.Dir)
+		if err := p.keys.Settle(fs, done.Dir); err != nil {
+			return err
+		}
+		return p.report.planHomes(fs, done.Dir, p.node, p.sandboxDir())
 	}, p.keys.write)
 	return done, err
 }

@@ -44,12 +44,13 @@ type lostKeys struct {
 	Tokens      []string `json:"lost_tokens,omitempty"`
 	Credentials []string `json:"lost_credentials,omitempty"`
 	URLs        []string `json:"lost_urls,omitempty"` // the aliases of their upstreams
+	Homes       []string `json:"lost_home_archives,omitempty"`
 }
 
 func (k *RestoredKeys) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&k.former, "previous-keys", "", "copy this key `FILE`, which the node generated (auth.keys in its previous data directory)")
-	f.BoolVar(&k.fresh, "new-keys", false, "create new keys if the cluster's key file is lost; this discards API tokens, upstream credentials and keys in URLs")
+	f.BoolVar(&k.fresh, "new-keys", false, "create new keys if the cluster's key file is lost; this discards API tokens, upstream credentials, keys in URLs and the archives of homes")
 	_ = cmd.MarkFlagFilename("previous-keys")
 	k.kitFlags.Add(cmd, "`FILE` with the secret half of a recovery kit, to use in place of lost keys")
 }
@@ -140,7 +141,7 @@ func hasKey(text []byte, id seal.KeyID) bool {
 }
 
 func (k *RestoredKeys) missing(ids []seal.KeyID) error {
-	without := "; if the key is permanently lost, use --new-keys, which discards API tokens and upstream credentials"
+	without := "; if the key is permanently lost, use --new-keys, which discards API tokens, upstream credentials and the archives of homes"
 	if len(ids) > 1 && k.kit == nil {
 		without = ", or pass the recovery kit with --kit" + without
 	}
@@ -231,6 +232,28 @@ func (k *RestoredKeys) renew(v *fsm.View, stored record.KeyRing) ([]fsm.Command,
 	for batch := range slices.Chunk(identities, fsm.MaxConnectionBatch) {
 		commands = append(commands, &fsm.RemoveConnections{Connections: batch})
 	}
+	drops, err := k.dropHomeArchives(v)
+	if err != nil {
+		return nil, err
+	}
+	return append(commands, drops...), nil
+}
+
+// dropHomeArchives returns the commands that forget the archives of all homes, whose keys the old key ring has sealed.
+func (k *RestoredKeys) dropHomeArchives(v *fsm.View) (commands []fsm.Command, err error) {
+	var keys []string
+	for f, err := range v.AllFiles(0, "", "") {
+		if err != nil {
+			return nil, err
+		}
+		if !f.Archive.ID.IsZero() {
+			k.lost.Homes = append(k.lost.Homes, describeHome(&f))
+			keys = append(keys, fsm.FilesKey(f.ID.Alias, f.ID.Owner()))
+		}
+	}
+	for batch := range slices.Chunk(keys, fsm.MaxBatchItems) {
+		commands = append(commands, &fsm.RecoverHomes{Undecryptable: batch})
+	}
 	return commands, nil
 }
 
@@ -252,6 +275,9 @@ func (l lostKeys) pairs() (list [][2]string) {
 	}
 	if len(l.URLs) > 0 {
 		list = append(list, [2]string{"lost URLs", strings.Join(l.URLs, ", ") + ": set them again, with their keys (mcpraft upstreams set NAME --url URL)"})
+	}
+	if len(l.Homes) > 0 {
+		list = append(list, [2]string{"lost archives", abridge(l.Homes) + ": each of these homes is lost unless its node still has it"})
 	}
 	return list
 }

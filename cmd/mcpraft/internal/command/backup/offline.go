@@ -307,7 +307,10 @@ func forceNewCluster(ctx context.Context, a *cli.App, o *raftnode.Offline, dir s
 		if done, err = plan.Run(ctx, target); err != nil {
 			return err
 		}
-		return result.finish(ctx, "offline force-new-cluster", at, disk, done.Dir)
+		if err := result.finish(ctx, "offline force-new-cluster", at, disk, done.Dir); err != nil {
+			return err
+		}
+		return result.planHomes(disk, done.Dir, result.Node, "")
 	}, func(to string) error {
 		return errors.Join(nodeconf.CarryKeys(nodeconf.OwnKeyFile, dir, to), nodeconf.CarryKeys(nodeconf.RecoveredFile, dir, to))
 	})
