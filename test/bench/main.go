@@ -48,6 +48,7 @@ type options struct {
 
 	upstreams string // more keys of upstreams for the nodes of startFront, each followed by a comma
 	processes int    // rolling: stdio processes in the cluster
+	homes     int    // homes: the number of small homes
 }
 
 // origin returns the URL of the MCP listener at addr.
@@ -77,7 +78,7 @@ var core = []benchmark{
 }
 
 // alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `make bench-moved`, `make soak`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}, {"scale", benchScale}, {"idle", benchIdle}, {"scim", benchSCIM}, {"sizing", benchSizing}, {"stream-memory", benchStreamMemory}, {"members", benchMembers}, {"state", benchState}, {"width", benchWidth}, {"rolling", benchRolling}}
+var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}, {"scale", benchScale}, {"idle", benchIdle}, {"scim", benchSCIM}, {"sizing", benchSizing}, {"stream-memory", benchStreamMemory}, {"members", benchMembers}, {"state", benchState}, {"width", benchWidth}, {"rolling", benchRolling}, {"homes", benchHomes}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -133,7 +134,7 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.conns, "conns", 12, "connections of the load, spread over the nodes")
 	flags.StringVar(&o.binary, "mcpraft", "bin/mcpraft", "the binary to measure")
 	flags.IntVar(&o.pipes, "pipes", 8, "pipe-…: connections")
-	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams; scale: only this case; sizing, members: only these cases, separated by commas; scim: small")
+	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams; scale: only this case; sizing, members, homes: only these cases, separated by commas; scim: small")
 	flags.StringVar(&o.rows, "rows", "", "width: only the rows that match this regular expression")
 	flags.IntVar(&o.kills, "kills", 30, "failover: how often the leader is killed")
 	flags.StringVar(&o.before, "before", "", "tools-call-before, guardrails, tasks, numbers, traces, cache, production, writes, state: the binary to compare with; traces, production, writes, state: optional")
@@ -141,6 +142,7 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.sessions, "sessions", 1_000_000, "sessions, snapshot, state: how many")
 	flags.IntVar(&o.members, "nodes", nodes, "state: the size of the cluster")
 	flags.IntVar(&o.processes, "processes", 3000, "rolling: the number of stdio processes")
+	flags.IntVar(&o.homes, "homes", 1000, "homes: the number of homes in the case many")
 	flags.IntVar(&o.rate, "rate", 300, "members: calls per second at each node")
 	flags.IntVar(&o.detached, "detached", 10_000, "detached-memory: the number of calls")
 	flags.StringVar(&o.cases, "cases", productionCaseNames(), "production: the cases to measure")

@@ -14,7 +14,7 @@ import (
 )
 
 // tinyServer is a stdio server that uses only shell builtins, so that thousands fit on one machine. With the
-// argument "write", each call writes a file to its home.
+// argument "write", each call writes a file to its home. With "create", only the first call in a home does.
 const tinyServer = `while IFS= read -r line; do
   case $line in *'"id":'*) ;; *) continue ;; esac
   id=${line#*'"id":'}
@@ -26,6 +26,7 @@ const tinyServer = `while IFS= read -r line; do
     reply='"result":{"tools":[{"name":"hello","inputSchema":{"type":"object"}}]}' ;;
   *'"method":"tools/call"'*)
     if [ "$1" = write ]; then echo "$id" >"$HOME/note"; fi
+    if [ "$1" = create ] && [ ! -e "$HOME/note" ]; then echo "$id" >"$HOME/note"; fi
     reply='"result":{"content":[{"type":"text","text":"hello from tiny"}]}' ;;
   *) reply='"error":{"code":-32601,"message":"unknown method"}' ;;
   esac
@@ -36,6 +37,7 @@ done
 // tinyCommands run tinyServer with a variable from a file, and with paths that the node has to watch. A command
 // that both names a data file and writes to homes would bind all its users to one node.
 const tinyCommands = `write: {command: /bin/sh, args: [%[1]s/tiny.sh, write], env_files: [KEY=%[1]s/key]}, ` +
+	`create: {command: /bin/sh, args: [%[1]s/tiny.sh, create]}, ` +
 	`read: {command: /bin/sh, args: [%[1]s/tiny.sh, read, %[1]s/notes.db], env_files: [KEY=%[1]s/key]}, `
 
 // tinyMemory admits every process. A node counts at least 8 MiB for each, which is far more than tinyServer uses.

@@ -28,6 +28,7 @@ bench-guardrails: BENCH = guardrails -before '$(BEFORE)' -rounds 5 -duration 4s 
 bench-tasks: BENCH = tasks -before '$(BEFORE)' -rounds 5 -duration 3s ## measure elicitation across protocol eras, detached calls and tasks; prints JSON lines; BEFORE=a binary without tasks
 bench-width: BENCH = width $(ARGS) ## measure the CPU time of every feature at a usual size and at ten times that size; prints a Markdown table; ARGS='-rows audit -profile DIR'
 bench-rolling: BENCH = rolling $(ARGS) ## restart three nodes with 3,000 stdio processes in turn; fails if a call fails; prints a Markdown table; ARGS='-processes 300'
+bench-homes: BENCH = homes $(ARGS) ## measure the backup, the move and the restore of homes of 1 MB and 1 GB, and of 1,000 homes; prints a Markdown table; ARGS='-setting 1mb,many -homes 50'
 bench-apply: BENCH = config-apply $(ARGS) ## measure diff and apply of 1,000 upstreams and 5,000 grants, and the delay of other writes; prints JSON lines; ARGS='-profile DIR'
 
 BENCHES := $(shell sed -n 's/^\([a-z0-9-]*\): BENCH = .*/\1/p' test/make/bench.mk)
