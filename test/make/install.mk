@@ -178,11 +178,13 @@ bin/spring-ai/installed: test/proof/agents/spring/pom.xml | maven
 	$(COPY_JARS)
 	@touch $@
 
-# The programs of the runtimes image.
-bin/runtimes/installed: test/make/install.mk
-	@command -v micromamba >/dev/null || { echo "make packages-proof needs micromamba to install Node.js, Python, uv and Git from conda-forge"; exit 1; }
-	rm -rf bin/runtimes
-	micromamba create -y -q -p $(abspath bin/runtimes) -c conda-forge nodejs=26 python=3.15 uv 'git>=2.52'
+# The programs of the runtimes image. basic-memory needs onnxruntime, which has no build for Python 3.15.
+bin/runtimes/installed:      PYTHON := 3.15
+bin/runtimes-3.14/installed: PYTHON := 3.14
+bin/runtimes/installed bin/runtimes-3.14/installed: test/make/install.mk
+	@command -v micromamba >/dev/null || { echo "make packages-proof and make homes-proof need micromamba to install Node.js, Python, uv and Git from conda-forge"; exit 1; }
+	rm -rf $(@D)
+	micromamba create -y -q -p $(abspath $(@D)) -c conda-forge nodejs=26 python=$(PYTHON) uv 'git>=2.52'
 	@touch $@
 
 VSCODE_DIR = bin/vscode/lib/node_modules/code-server/lib/vscode

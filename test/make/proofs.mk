@@ -143,7 +143,11 @@ sandbox-servers: bin/python/installed chromium test-binary ## install published 
 
 .PHONY: packages-proof
 packages-proof: bin/runtimes/installed chromium postgresql test-binary ## run twelve published npm and PyPI servers on three nodes from init, and measure their cost; needs micromamba
-	PACKAGES_RUNTIMES=$(abspath bin/runtimes) POSTGRES_BIN=$$(pg_config --bindir) $(PROCESS_TEST) -v -timeout 1h ./test/proof/packages
+	PACKAGES_RUNTIMES=$(abspath bin/runtimes) POSTGRES_BIN=$$(pg_config --bindir) $(PROCESS_TEST) -v -timeout 1h -skip TheirHomes ./test/proof/packages
+
+.PHONY: homes-proof
+homes-proof: bin/runtimes-3.14/installed versitygw test-binary ## keep the data of three published servers through a replaced node, a destroyed node and a restore from S3; needs micromamba and user namespaces
+	PACKAGES_RUNTIMES=$(abspath bin/runtimes-3.14) $(PROCESS_TEST) -v -timeout 1h -run TheirHomes ./test/proof/packages
 
 .PHONY: postgresql
 postgresql:

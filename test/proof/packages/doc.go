@@ -1,3 +1,3 @@
-// Package packages runs published npm and PyPI servers on three nodes from mcpraft init, and measures
-// their cost. make packages-proof runs it.
+// Package packages runs published npm and PyPI servers on three nodes from mcpraft init. make packages-proof
+// calls their tools and measures their cost. make homes-proof replaces and destroys the nodes that have their data.
 package packages
