@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// backupAttempts limits the measurements of a backup that the leader rejects because of its own work.
+const backupAttempts = 10
+
 // A homesCase is a number of equal homes with random contents.
 type homesCase struct {
 	setting, title string
@@ -127,6 +130,11 @@ func measureHomes(ctx context.Context, o options, homes homesCase, rounds map[st
 	defer c.close()
 	for _, step := range homesSteps() {
 		figures, err := c.measure(ctx, step)
+		for attempt := 1; errors.Is(err, errBackupsBusy) && attempt < backupAttempts; attempt++ {
+			progress("%s: %v", step.name, err)
+			sleepUntil(ctx, time.Now().Add(time.Second))
+			figures, err = c.measure(ctx, step)
+		}
 		if err != nil {
 			return fmt.Errorf("%s: %w\n%s", step.name, err, c.logs())
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // The nodes of a homesCluster.
@@ -27,6 +30,8 @@ const (
 
 // sampledOwners is the largest number of owners who call during a step.
 const sampledOwners = 4
+
+var errBackupsBusy = errors.New("the leader is working on the backups")
 
 // A homesCluster has the homes of a homesCase, each with a running process.
 type homesCluster struct {
@@ -183,7 +188,12 @@ func (c *homesCluster) idle(ctx context.Context) error {
 }
 
 func (c *homesCluster) backUp(ctx context.Context) error {
-	return c.run(ctx, "", "", "backup", "run")
+	err := c.run(ctx, "", "", "backup", "run")
+	exit, hasExited := errors.AsType[*exec.ExitError](err)
+	if hasExited && exit.ExitCode() == fault.Conflict.Exit() {
+		return errBackupsBusy
+	}
+	return err
 }
 
 // checkArchives returns an error unless the destination has exactly one archive of each measured home.
