@@ -117,3 +117,17 @@ func TestMoveAsideTakesAnImportedAuditLogButNoUnrelatedDirectory(t *testing.T) {
 		t.Errorf("the directory is not ready for a restore: %v", err)
 	}
 }
+
+func TestMoveAsideLeavesHomesInADirectoryOfAnotherName(t *testing.T) {
+	c := OfflineConfig{Dir: t.TempDir()}
+	home := filepath.Join(c.Dir, "homes", "files", "notes", "shared")
+	if err := errors.Join(os.Mkdir(filepath.Join(c.Dir, "audit"), 0o700), os.MkdirAll(home, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := MoveAside(c); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(home); err != nil {
+		t.Error(err)
+	}
+}

@@ -210,8 +210,18 @@ func contents(c OfflineConfig, dir string) ([]string, error) {
 	}
 	slices.Sort(names)
 	return slices.DeleteFunc(names, func(name string) bool {
-		return name == identityFile || name == lockFile || name == stagingDir || name == lostAndFound || name == sandboxDir || strings.HasPrefix(name, previousPrefix)
+		reserved := name == identityFile || name == lockFile || name == stagingDir || name == lostAndFound
+		return reserved || strings.HasPrefix(name, previousPrefix) || holdsHomes(c, dir, name)
 	}), err
+}
+
+// holdsHomes reports whether an entry of dir is the directory of stdio servers, which the configuration can rename.
+func holdsHomes(c OfflineConfig, dir, name string) bool {
+	if name == sandboxDir {
+		return true
+	}
+	info, err := c.FS.Stat(c.FS.PathJoin(dir, name, "files"))
+	return err == nil && info.IsDir()
 }
 
 // clear removes the node's files, except for node.json.
