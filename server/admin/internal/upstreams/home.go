@@ -123,7 +123,7 @@ func (c *homeChange) checkSameHome(ctx context.Context) error {
 		where := c.describeHomes(func(l homes.Location) bool { return l.OldHome != "" })
 		return fault.New(fault.Conflict, "cannot give each user of %s a process: all users have their files in %s", next.Alias, cmp.Or(where, "one home")).
 			WithHint("to give each user an empty, private home, add --home private (home: private in a document); "+
-				"to go on sharing the process and its files, run: %s", c.stayCommand()).
+				"to continue sharing the process and its files, run: %s", c.stayCommand()).
 			AtField("home")
 	}
 	lost := c.lostHomes()
@@ -133,9 +133,9 @@ func (c *homeChange) checkSameHome(ctx context.Context) error {
 	if lost == "" {
 		return nil
 	}
-	stay := "to go on using the files, add --home node (home: node)"
+	stay := "to continue using the files, add --home node (home: node)"
 	if !sameProgram {
-		stay = "to go on using the files, change the program of upstreams.commands." + old.Command + " instead, or set the same HOME in the new command"
+		stay = "to continue using the files, change the program of upstreams.commands." + old.Command + " instead, or set the same HOME in the new command"
 	}
 	return fault.New(fault.Conflict, "cannot change the home of %s: it would no longer find its files in %s", next.Alias, lost).
 		WithHint("to start without them, add --home private (home: private in a document); %s", stay).
