@@ -95,7 +95,7 @@ var resources = []resource{
 	},
 	{
 		name:     "homes",
-		kinds:    []string{"files"},
+		kinds:    []string{"files", "process move"},
 		find:     (*holdings).findHomes,
 		show:     (*holdings).showHomes,
 		retained: "they can be the only copy, so only an administrator discards them",
