@@ -73,8 +73,8 @@ func hasSharedKey(view *fsm.View, u *record.Upstream, c *process.Command) bool {
 	return commandHasKey(c)
 }
 
-// commandHasKey reports whether c can hold a secret other than a personal key. A variable counts as a secret unless
-// it is evidently a setting.
+// commandHasKey reports whether c can hold a secret other than a personal key. A variable or an argument counts as a
+// secret unless it is evidently a setting.
 func commandHasKey(c *process.Command) bool {
 	if len(c.EnvFiles) > 0 {
 		return true
@@ -113,12 +113,24 @@ func commandHasKey(c *process.Command) bool {
 	return argumentsHaveKey(args)
 }
 
+// plainWord matches a word such as server or python3, or a small number.
+const plainWord = `([a-z]{1,24}\d?|\d{1,4})`
+
 var (
 	// plainVariable matches the names of variables that describe the machine.
 	plainVariable = regexp.MustCompile(`^(?i:PATH|HOME|USER|LANG|LC_\w+|TZ|TERM|NO_PROXY)$`)
 
 	// plainValue matches a short word or number, such as debug or 8080.
 	plainValue = regexp.MustCompile(`^([A-Za-z_-]{1,12}|\d{1,5})$`)
+
+	// plainName matches the name of a package, a module or a file, with an optional version, or a list of such names.
+	plainName = regexp.MustCompile(`^@?` + plainWord + `([-_./,\[]` + plainWord + `\]?)*((@|[=>~]=)(latest|[\^~v]?\d[\d.]{0,15}))?$`)
+
+	// userAndPassword matches a value such as app:secret, but not a host with its port.
+	userAndPassword = regexp.MustCompile(`:.*\D`)
+
+	// passwordName matches the abbreviations of password at the end of a name.
+	passwordName = regexp.MustCompile(`(?i)(^-p|pw|pwd|pass)$`)
 
 	// fileSuffix matches the end of a name such as API_KEY_FILE.
 	fileSuffix = regexp.MustCompile(`(?i)[_-](file|path)$`)
@@ -131,7 +143,8 @@ func isSetting(name, value string) bool {
 	case looksSecret(name, value):
 		return false
 	}
-	return isLocation(value) || plainValue.MatchString(value) || redact.IsSetting(name, value)
+	namesSetting := redact.IsSetting(name, value) && !userAndPassword.MatchString(value)
+	return isLocation(value) || plainValue.MatchString(value) || namesSetting
 }
 
 func argumentsHaveKey(args []string) bool {
@@ -146,7 +159,11 @@ func argumentsHaveKey(args []string) bool {
 				flag = arg
 			}
 		}
-		if value != "" && (name == "--env-file" || looksSecret(name, value)) {
+		if value == "" {
+			continue
+		}
+		isName := plainName.MatchString(value) && !looksSecret(name, value)
+		if name == "--env-file" || !isName && !isSetting(name, value) {
 			return true
 		}
 	}
@@ -156,8 +173,10 @@ func argumentsHaveKey(args []string) bool {
 // looksSecret reports whether the value of a variable or a flag is a secret, or names a file with a secret.
 func looksSecret(name, value string) bool {
 	hasSecretName := redact.IsSecret(fileSuffix.ReplaceAllString(name, ""), value)
+	namesPassword := passwordName.MatchString(name) && !isLocation(value) && strings.Trim(value, "0123456789.") != ""
 	containsSecret := redact.Text(value) != value || isURL(value) && len(redact.URLSecrets(value)) > 0
-	return hasSecretName || containsSecret || !isLocation(value) && redact.LooksRandom(value)
+	looksRandom := !isLocation(value) && redact.LooksRandom(value)
+	return hasSecretName || namesPassword || containsSecret || looksRandom
 }
 
 func isLocation(value string) bool {
@@ -166,7 +185,7 @@ func isLocation(value string) bool {
 			return true
 		}
 	}
-	return isURL(value)
+	return value == "." || isURL(value)
 }
 
 func isURL(value string) bool { return strings.Contains(value, "://") }

@@ -23,6 +23,13 @@ func TestOnlyEvidentSettingsAreNoSharedKey(t *testing.T) {
 		{Args: []string{"--env-file", "/etc/crm.env"}},
 		{Args: []string{"postgres://app:hunter2@db/crm"}},
 		{Args: []string{"x8Kq2mZp7Lw4Rt9Vb3Nc"}},
+		{Args: []string{"--key", "SG.aB3dE5fG7h.qR7sT9uV1w"}},
+		{Args: []string{"3f9a77c1.Xy12Zq"}},
+		{Args: []string{"-u", "app", "-p", "winter"}},
+		{Args: []string{"--user", "svc:Winter2026!"}},
+		{Args: []string{"--dsn", "app:Winter2026@tcp(db:3306)/crm"}},
+		{Args: []string{"scott/tiger@db.example:1521/orcl"}},
+		{Env: []string{"DBPW=Wintertime"}},
 		{Args: []string{"-c", "CRM_TOKEN=hunter2 exec crm"}},
 		{PersonalEnv: "KEY", Template: &process.Template{Env: map[string]string{"OTHER_TOKEN": "word"}}},
 	}
@@ -34,6 +41,8 @@ func TestOnlyEvidentSettingsAreNoSharedKey(t *testing.T) {
 	withoutKey := []process.Command{
 		{},
 		{Args: []string{"-y", "@modelcontextprotocol/server-memory@2025.9.25"}},
+		{Args: []string{"--from", "basic-memory[all]==0.18.4", "-m", "basic_memory.cli", "server.py", "-p", "3.15", "--tools", "read,write"}},
+		{Args: []string{"@upstash/context7-mcp@latest", "--host", "127.0.0.1", "--transport=stdio", "."}},
 		{Args: []string{"mcp-server-sqlite", "--db-path", "${HOME}/notes.db", "--verbose"}},
 		{Env: []string{"MEMORY_FILE_PATH=${HOME}/memory.json", "LOG_LEVEL=debug", "PORT=8080", "LANG=en_US.UTF-8", "API=https://crm.example/v1"}},
 		{Pass: []string{"CERTS", "PATH", "NOT_SET_ON_THE_NODE"}},
