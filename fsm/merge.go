@@ -181,7 +181,7 @@ func (c Merge) Plan(view *View, now record.LogTime) ([]Difference, error) {
 }
 
 func (c Merge) run(t *tx, restored *View) ([]Difference, error) {
-	m := &merging{Merge: c, t: t, restored: restored, listed: make(map[string]bool)}
+	m := &merging{Merge: c, t: t, restored: restored, listed: make(map[string]bool), laterFiles: make(map[string][]byte)}
 	version := t.meta.ClusterVersion
 	successors, err := c.successors(restored)
 	if err != nil {
@@ -219,6 +219,8 @@ type merging struct {
 
 	displaced []DirectoryRef // the groups whose name another group has taken
 
+	laterFiles map[string][]byte // has the keys of the bindings in the later states so far
+
 	// These fields describe the current record.
 	later *LaterState
 	kind  recordKind
@@ -234,6 +236,10 @@ type merging struct {
 // mergeKind merges each record of the current kind that differs between the two states.
 func (m *merging) mergeKind(restored *View) {
 	added := maps.Clone(m.later.tables[m.kind.tables[0]])
+	if m.kind.name == nameFiles { // a state has discarded the files that only its predecessors have
+		maps.Copy(m.laterFiles, added)
+		added = maps.Clone(m.laterFiles)
+	}
 	for kv, err := range restored.scan(m.kind.prefix, prefixEnd(m.kind.prefix)) {
 		if err != nil {
 			m.t.fail(err)
