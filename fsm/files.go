@@ -74,7 +74,7 @@ func (t *tx) discarded(f record.Files) record.Files {
 		rest.Discarded = t.now
 	}
 	for i, former := range rest.Former {
-		if former.Retained {
+		if former.FollowsTransfer() {
 			rest.Former[i] = record.FormerFiles{Node: former.Node, At: t.now}
 		}
 	}

@@ -88,7 +88,8 @@ func (c *EndTransfer) apply(t *tx) Outcome {
 		return reject(fault.NotFound, "node %s is not a member", quote(transfer.To))
 	}
 	from := f.Node
-	f.Former = withFormer(f.Former, record.FormerFiles{Node: from, At: t.now, Retained: !transfer.Archive.IsZero()})
+	isMove := transfer.Archive.IsZero()
+	f.Former = withFormer(f.Former, record.FormerFiles{Node: from, At: t.now, Sent: isMove, Retained: !isMove})
 	f.Former = withoutFormer(f.Former, transfer.To)
 	f.Node = transfer.To
 	f.Since = t.now
@@ -137,12 +138,12 @@ func (*DiscardCopy) rejections() []rejection {
 func namesArchiveOrTransfer(p *Proposal) bool {
 	switch c := p.Command.(type) {
 	case *ClearFiles:
-		return c.Former.Retained
+		return c.Former.FollowsTransfer()
 	case *BindFiles:
 		f := &c.Files
 		hasState := f.Created != 0 || f.Discarded != 0 || !f.Recovered.IsZero() || f.Transfer != record.HomeTransfer{}
-		retains := slices.ContainsFunc(f.Former, func(former record.FormerFiles) bool { return former.Retained })
-		return hasState || retains || !reflect.ValueOf(f.Archive).IsZero()
+		wasTransferred := slices.ContainsFunc(f.Former, record.FormerFiles.FollowsTransfer)
+		return hasState || wasTransferred || !reflect.ValueOf(f.Archive).IsZero()
 	}
 	return false
 }

@@ -19,7 +19,9 @@ func (c Merge) successors(restored *View) ([]*LaterState, error) {
 	if err != nil {
 		return nil, err
 	}
-	byBeginning := func(a, b *LaterState) int { return cmp.Compare(a.began, b.began) }
+	byBeginning := func(a, b *LaterState) int {
+		return cmp.Or(cmp.Compare(a.began, b.began), cmp.Compare(a.ended, b.ended))
+	}
 	var list []*LaterState
 	end := c.Point
 	for _, s := range slices.SortedStableFunc(slices.Values(c.Later), byBeginning) {
@@ -89,8 +91,8 @@ func (m *merging) omitNewerFields(f *record.Files) bool {
 	hold, err := m.restored.VersionHold()
 	m.t.fail(err)
 	needsArchive := m.Homes != nil && m.Homes.NewMachine
-	retains := slices.ContainsFunc(f.Former, func(former record.FormerFiles) bool { return former.Retained })
-	needsNewerFields := retains || f.Discarded != 0 || !f.ID.Holder.IsZero()
+	wasTransferred := slices.ContainsFunc(f.Former, record.FormerFiles.FollowsTransfer)
+	needsNewerFields := wasTransferred || f.Discarded != 0 || !f.ID.Holder.IsZero()
 	if hold == nil || needsArchive || needsNewerFields {
 		return false
 	}

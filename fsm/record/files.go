@@ -177,7 +177,13 @@ type FormerFiles struct {
 
 	// Retained is set if an archive has replaced the copy, which can be newer. The node does not change or serve it.
 	Retained bool `cbor:"4,keyasint,omitempty" merge:"merged"`
+
+	// Sent is set if the cluster has moved the copy. The node deletes it, but not the copies that it has set aside.
+	Sent bool `cbor:"5,keyasint,omitempty" merge:"merged"`
 }
+
+// FollowsTransfer reports whether a move or a restore by the cluster has created e.
+func (e FormerFiles) FollowsTransfer() bool { return e.Sent || e.Retained }
 
 // ArchiveBinding returns the text to which the key of f.Archive is bound.
 func (f *Files) ArchiveBinding() string {

@@ -224,7 +224,7 @@ func samples() map[string]any {
 		"upstream-home":     &Upstream{Alias: "notes", Transport: TransportStdio, Command: "notes", Files: FilesKeep, NodeHome: true},
 		"upstream-files":    &Upstream{Alias: "notes", Transport: TransportStdio, Command: "notes", Files: FilesKeep},
 		"files-archived": &Files{
-			ID: FilesID{Alias: "notes"}, Node: "n1", Former: []FormerFiles{{Node: "n2", At: 4, Retained: true}}, Created: 3, Discarded: 2,
+			ID: FilesID{Alias: "notes"}, Node: "n1", Former: []FormerFiles{{Node: "n2", At: 4, Retained: true, Sent: true}}, Created: 3, Discarded: 2,
 			Recovered: HomeRecovery{At: 7, NewMachine: true, Uncertain: true},
 			Transfer:  HomeTransfer{ID: ID{1}, To: "n3", Archive: ID{2}},
 			Archive:   HomeArchive{ID: ID{2}, At: 6, Key: []byte{7}, Bytes: 8, Files: 9, Stored: 10, HomeCreated: 1, Damaged: true},

@@ -101,7 +101,7 @@ func afterLoss(f *adminapi.FilesOnNode, list string) callcause.Step {
 		remedy = "Keep the disk of " + f.Node + ", from which you can copy them"
 	}
 	if f.Archived == 0 {
-		return callcause.Run(remedy+". You can also move a copy with --to, or --discard them. To list them,", list)
+		return callcause.Run(remedy+". You can also move a copy with --to, or give up one home with --id ID --discard. To list them,", list)
 	}
 	return callcause.Run(remedy+". If they are lost, restore the archives, which lack later writes. To do that,", "mcpraft upstreams files --node "+f.Node+" --restore")
 }

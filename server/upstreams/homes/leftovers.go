@@ -12,7 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
-// A CopyQuery selects among the owners who have a marker on a node, but no binding to it. An empty field selects all.
+// A CopyQuery selects among the owners of whom a node has something that it does not serve. An empty field selects all.
 type CopyQuery struct {
 	User  record.Principal `cbor:"1,keyasint,omitzero"`
 	Owner string           `cbor:"2,keyasint,omitempty"`
@@ -21,11 +21,12 @@ type CopyQuery struct {
 	Markers bool `cbor:"4,keyasint,omitempty"` // also select the owners who have only a marker or a cache
 }
 
-// A Leftover describes what a node has of an owner whose files are not bound to it.
+// A Leftover describes what a node has of an owner, and does not serve.
 type Leftover struct {
 	ID       record.FilesID `cbor:"1,keyasint"`
 	Unused   bool           `cbor:"2,keyasint,omitempty"` // it is in Report.Unused
 	SetAside string         `cbor:"3,keyasint,omitempty"` // the directory that ends in .moved, if it exists
+	Served   bool           `cbor:"4,keyasint,omitempty"` // the node also serves the owner's home, or is receiving it
 }
 
 // An Inspection describes what a node has of files that an administrator may have copied there.
@@ -74,7 +75,7 @@ func (s *Store) reportCopies(ctx context.Context, alias string, q *CopyQuery) (r
 // leftoverOf describes the files k, and reports whether q selects them.
 func (s *Store) leftoverOf(view *fsm.View, k key, q *CopyQuery) (c Leftover, selected bool, err error) {
 	f, err := view.Files(0, k.alias, k.owner)
-	if err != nil || f.Node == s.c.Self || f.Transfer.To == s.c.Self {
+	if err != nil {
 		return c, false, err
 	}
 	home := filepath.Join(s.c.Dir, "files", k.alias, k.owner)
@@ -88,6 +89,10 @@ func (s *Store) leftoverOf(view *fsm.View, k key, q *CopyQuery) (c Leftover, sel
 	c.ID = record.FilesID{Alias: k.alias, User: m.User, Holder: m.Holder}
 	if exists(home + movedSuffix) {
 		c.SetAside = home + movedSuffix
+	}
+	if f.Node == s.c.Self || f.Transfer.To == s.c.Self {
+		c.Served = true
+		return c, c.SetAside != "", nil
 	}
 	s.mu.Lock()
 	_, c.Unused = s.unused[k]

@@ -40,6 +40,20 @@ type marker struct {
 	Received record.LogTime `json:"received,omitempty"` // when a transfer brought the home to this node
 	Incoming incomingMark   `json:"incoming,omitzero"`
 	Archived archivedMark   `json:"archived,omitzero"`
+	Restored restoredMark   `json:"restored,omitzero"`
+}
+
+// A restoredMark records the last time that a home was extracted from an archive. It moves with the home.
+type restoredMark struct {
+	From record.LogTime `json:"from" cbor:"1,keyasint,omitempty"` // when that archive was copied
+	At   record.LogTime `json:"at" cbor:"2,keyasint,omitempty"`
+}
+
+// predatesArchive reports whether a restore of the cluster has chosen an archive with writes that the home never had.
+// That happens if an earlier restore, to an earlier point, has brought the home back.
+func (m *marker) predatesArchive(f *record.Files) bool {
+	isBetween := m.Restored.From < f.Archive.At && f.Archive.At < m.Restored.At
+	return isBetween && !f.Recovered.IsZero() && !f.Recovered.Uncertain
 }
 
 // An incomingMark names the transfer of a received home, until this node knows its outcome.

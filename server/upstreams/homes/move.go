@@ -88,7 +88,7 @@ func (s *Store) offer(ctx context.Context, f record.Files) (homeOffer, error) {
 	dirs := s.dirs(f.ID)
 	if !s.holds(f.ID) {
 		return homeOffer{}, fault.New(fault.Precondition, "it is missing on node %s", s.c.Self).
-			WithHint("restore or discard it: mcpraft upstreams files %s --node %s, with --restore or --discard", f.ID.Alias, s.c.Self)
+			WithHint("restore or discard it: mcpraft upstreams files %s --id %s, with --restore or --discard", f.ID.Alias, f.ID.Owner())
 	}
 	m, err := readMarker(dirs.Home)
 	if err != nil {
@@ -102,7 +102,7 @@ func (s *Store) offer(ctx context.Context, f record.Files) (homeOffer, error) {
 	if err != nil {
 		return homeOffer{}, err
 	}
-	offer := homeOffer{Files: f, Size: summary.Size, Created: m.createdOr(f.Since)}
+	offer := homeOffer{Files: f, Size: summary.Size, Created: m.createdOr(f.Since), Restored: m.Restored}
 	if m.Archived.Fingerprint == summary.Fingerprint() {
 		offer.Archive = m.Archived.ID
 	}

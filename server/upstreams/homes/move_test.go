@@ -189,3 +189,42 @@ func TestRestoreNeedsAnArchive(t *testing.T) {
 		t.Errorf("error = %v", err)
 	}
 }
+
+func TestOnlyADiscardDeletesAHomeThatWasSetAside(t *testing.T) {
+	w := newWorld(t)
+	w.save(w.n1, ann).Close(t.Context())
+	aside := w.n1.path(ann) + movedSuffix
+	write(t, aside+"/notes.txt", "tea")
+	copies, err := w.n1.reportCopies(t.Context(), "", new(CopyQuery))
+	if err != nil || len(copies.Copies) != 1 || !copies.Copies[0].Served {
+		t.Errorf("the copies next to the home are %+v: %v", copies.Copies, err)
+	}
+	for _, move := range []Transfer{{ID: ann, From: "n1", To: "n2"}, {ID: ann, From: "n2", To: "n1"}} {
+		_, err := w.n1.Move(t.Context(), move)
+		w.check(err)
+		w.scanAll()
+	}
+	if !hasFiles(aside) {
+		t.Fatal("a move has deleted the copy")
+	}
+	w.commit(&fsm.MoveFiles{ID: ann, From: "n1", To: "n2"})
+	w.scanAll()
+	if !hasFiles(aside) || !hasFiles(w.n1.path(ann)+earlierSuffix) {
+		t.Error("a second copy has replaced the first")
+	}
+	w.commit(&fsm.MoveFiles{ID: ann, From: "n2", Others: []string{"n1"}})
+	w.scanAll()
+	if hasFiles(w.n1.c.Dir) {
+		t.Error("a copy of the discarded home remains")
+	}
+}
+
+func TestAHomeFromAnOlderArchiveGivesWayToTheArchiveOfARestore(t *testing.T) {
+	m := marker{Restored: restoredMark{From: 10, At: 30}}
+	for archived, want := range map[record.LogTime]bool{5: false, 10: false, 20: true, 40: false} {
+		f := record.Files{Archive: record.HomeArchive{At: archived}, Recovered: record.HomeRecovery{At: 50}}
+		if m.predatesArchive(&f) != want {
+			t.Errorf("with an archive from %d, the result is not %v", archived, want)
+		}
+	}
+}

@@ -39,6 +39,8 @@ type homeOffer struct {
 
 	Transfer record.ID `cbor:"5,keyasint,omitzero"`  // without it, the target only checks that it would accept the home
 	Index    uint64    `cbor:"6,keyasint,omitempty"` // of the entry that has begun the transfer
+
+	Restored restoredMark `cbor:"7,keyasint,omitzero"` // without At if this transfer is the restore
 }
 
 // serveReceive serves opReceive on the target of a move.
@@ -223,6 +225,10 @@ func (s *Store) install(ctx context.Context, offer homeOffer, m marker, dirs hom
 		return err
 	}
 	m.Received = view.Meta().LogTime
+	m.Restored = offer.Restored
+	if m.Restored.From != 0 && m.Restored.At == 0 {
+		m.Restored.At = m.Received
+	}
 	m.Incoming = incomingMark{Transfer: offer.Transfer, Index: offer.Index, Timeline: view.Meta().Timeline}
 	if err := m.write(home); err != nil {
 		return err

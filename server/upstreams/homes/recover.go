@@ -52,10 +52,11 @@ func HasAny(dir string) bool {
 	return len(markers) > 0
 }
 
-// Has reports whether a node with the sandbox directory dir has the home id.
-func Has(dir string, id record.FilesID) bool {
+// Has reports whether a node with the sandbox directory dir has the home of f, and would serve it.
+func Has(dir string, f *record.Files) bool {
 	s := Store{c: Config{Dir: dir}}
-	return s.holds(id)
+	m, _ := readMarker(s.path(f.ID)) // the start of a process reports the error
+	return s.holds(f.ID) && !m.predatesArchive(f)
 }
 
 // RunReturns brings back the homes after a restore of the cluster, until ctx is done.
@@ -167,7 +168,7 @@ func (s *Store) hasSurvived(f *record.Files) bool {
 		return false
 	}
 	m, _ := readMarker(s.path(f.ID)) // the start of a process reports the error
-	return m.Received < f.Recovered.At
+	return m.Received < f.Recovered.At && !m.predatesArchive(f)
 }
 
 // returnAll tries to bring back each of the given homes.
@@ -229,6 +230,12 @@ func (s *Store) returnHome(ctx context.Context, k key, called bool) error {
 func (s *Store) findOrRestore(ctx context.Context, t Transfer, f *record.Files, joined []string) error {
 	if f.Node == s.c.Self && s.hasSurvived(f) {
 		return nil // the next survey confirms it
+	}
+	s.disk.acquire()
+	err := s.settle(ctx, f.ID) // sets aside a home that predates the archive
+	s.disk.release()
+	if err != nil {
+		return err
 	}
 	holder, err := s.findLaterCopy(ctx, f, joined)
 	if err != nil {
@@ -310,6 +317,7 @@ func (s *Store) placeOf(view *fsm.View, f *record.Files) (place homePlace, err e
 	}
 	need := u.Requirement()
 	need.Installation = "" // every node installs the package in time
+	var unable []string
 	for m, err := range view.Members() {
 		if err != nil {
 			return place, err
@@ -319,9 +327,16 @@ func (s *Store) placeOf(view *fsm.View, f *record.Files) (place homePlace, err e
 		}
 		place.joined = append(place.joined, m.Node)
 		hasSharedPaths := f.ID.Shared() || shared.Node == "" || shared.Node == m.Node
-		if hasSharedPaths && (u.Disabled || need.MetBy(&m)) {
+		switch {
+		case !hasSharedPaths:
+		case need.MetBy(&m):
 			place.adopters = append(place.adopters, m.Node)
+		default:
+			unable = append(unable, m.Node)
 		}
+	}
+	if len(place.adopters) == 0 && u.Disabled { // its command can be gone permanently
+		place.adopters = unable
 	}
 	place.nodeIsLost = f.Recovered.NewMachine && !slices.Contains(place.joined, f.Node) && !s.returns.formerNodesExist()
 	return place, nil

@@ -42,6 +42,8 @@ type Query struct {
 	Inspect    *record.Files `cbor:"12,keyasint,omitempty"` // the report has only the Inspection of these files
 	Copies     *CopyQuery    `cbor:"13,keyasint,omitempty"` // the report has only the matching copies
 	KeepHolder bool          `cbor:"14,keyasint,omitempty"` // Accept does not pass the home to a later holder of its user's ID
+
+	DiscardSetAside *record.FilesID `cbor:"15,keyasint,omitempty"` // the node only deletes the copies that it has set aside
 }
 
 // A Report is the response to a Query.
@@ -82,6 +84,9 @@ func (s *Store) Query(ctx context.Context, node string, q Query) (Report, error)
 func (s *Store) report(ctx context.Context, q Query) (r Report, err error) {
 	if q.Holds != nil {
 		return Report{Holds: s.holds(*q.Holds)}, nil
+	}
+	if q.DiscardSetAside != nil {
+		return r, s.discardSetAside(*q.DiscardSetAside)
 	}
 	if q.MinIndex != 0 {
 		if err := s.catchUp(ctx, q.MinIndex, key{q.Alias, record.SharedFiles}); err != nil {
@@ -242,9 +247,9 @@ func (s *Store) accept(ctx context.Context, f *record.Files, keepHolder bool) er
 	s.disk.acquire()
 	defer s.disk.release()
 	previous, err := readMarker(home)
-	if err == nil && keepHolder && previous.Version != 0 {
+	if err == nil && keepHolder {
 		m.Received = m.Created
-		m.Created = previous.Created
+		m.Created = previous.createdOr(f.Since)
 		m.Archived = previous.Archived
 	}
 	return m.write(home)

@@ -36,13 +36,13 @@ func (s *Store) restore(ctx context.Context, t Transfer) (Transferred, error) {
 	archive := f.Archive
 	if archive.ID.IsZero() || s.c.OpenArchive == nil {
 		return Transferred{}, fault.New(fault.NotFound, "it has no archive").
-			WithHint("bring node %s back, or start again with an empty home: mcpraft upstreams files %s --node %[1]s --discard", t.From, t.ID.Alias)
+			WithHint("unless a disk still has it, start again with an empty home: mcpraft upstreams files %s --id %s --discard", t.ID.Alias, t.ID.Owner())
 	}
 	if err := s.checkLost(ctx, f); err != nil {
 		return Transferred{}, err
 	}
 	size := hometar.Size{Bytes: archive.Bytes, Files: archive.Files}
-	offer := homeOffer{Files: f, Size: size, Created: archive.HomeCreated, Archive: archive.ID}
+	offer := homeOffer{Files: f, Size: size, Created: archive.HomeCreated, Archive: archive.ID, Restored: restoredMark{From: archive.At}}
 	if err := s.checkOffer(ctx, offer); err != nil {
 		return Transferred{}, err
 	}

@@ -279,6 +279,9 @@ func (s *Store) settle(ctx context.Context, id record.FilesID) error {
 	if err != nil {
 		return err
 	}
+	if f.Node == s.c.Self && m.predatesArchive(&f) && exists(s.path(id)) {
+		return s.giveUp(id, m, record.FormerFiles{Moved: true})
+	}
 	former, isFormer := f.FormerOn(s.c.Self)
 	if !isFormer || former.Retained && exists(s.path(id)) {
 		return nil
@@ -287,7 +290,7 @@ func (s *Store) settle(ctx context.Context, id record.FilesID) error {
 	// A restore of the cluster can repeat a discard that precedes these files.
 	precedes := max(m.Created, m.Received) < former.At
 	if precedes && !former.Retained {
-		if err := s.giveUp(id, m, former.Moved); err != nil {
+		if err := s.giveUp(id, m, former); err != nil {
 			return err
 		}
 	}
@@ -318,9 +321,9 @@ func (s *Store) abandonAll(homes []*Home) {
 	}
 }
 
-// giveUp kills the processes that use the files id, and deletes their home and cache. If an administrator has copied
-// them to another node, it renames them instead, because that copy can be incomplete. s.disk must be held.
-func (s *Store) giveUp(id record.FilesID, m marker, moved bool) error {
+// giveUp kills the processes that use the files id, and deletes their home and cache. If an administrator has chosen
+// another copy, it sets them aside instead. s.disk must be held.
+func (s *Store) giveUp(id record.FilesID, m marker, reason record.FormerFiles) error {
 	users := slices.Clone(s.open[keyOf(id)])
 	if id.Shared() {
 		for k, list := range s.open {
@@ -332,30 +335,30 @@ func (s *Store) giveUp(id record.FilesID, m marker, moved bool) error {
 	s.abandonAll(users)
 
 	home := s.path(id)
-	original := home + movedSuffix
-	if err := s.moveToTrash(original, original+cacheSuffix); err != nil {
+	var err error
+	switch {
+	case reason.Sent:
+	case !reason.Moved:
+		err = s.deleteSetAside(home)
+	case exists(home):
+		err = s.setAside(home)
+	}
+	if err != nil {
 		return err
 	}
-	if !moved || !exists(home) {
-		return s.moveToTrash(home, home+cacheSuffix, home+readySuffix, home+markerSuffix)
+	if err := s.moveToTrash(home, home+cacheSuffix, home+readySuffix); err != nil {
+		return err
+	}
+	if !exists(home + movedSuffix) {
+		return s.moveToTrash(home + markerSuffix)
 	}
 
-	unexamined := exists(home + readySuffix)
-	mayHaveData := unexamined || keepsCache(home)
-	if mayHaveData && exists(home+cacheSuffix) {
-		if err := os.Rename(home+cacheSuffix, original+cacheSuffix); err != nil {
-			return err
-		}
-	}
-	if err := s.moveToTrash(home+cacheSuffix, home+readySuffix); err != nil {
-		return err
-	}
 	// A discard must still find the copy.
 	m.User = id.User
 	m.Holder = id.Holder
 	m.Paths = nil
 	m.Written = false
-	return errors.Join(os.Rename(home, original), m.write(home))
+	return m.write(home)
 }
 
 // removeAll removes paths in their order, and stops at the first error.

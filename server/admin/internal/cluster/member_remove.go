@@ -32,7 +32,7 @@ func (h *Handlers) removeMember(ctx context.Context, c *operation.Call, r *admin
 	if err != nil {
 		return change, info, err
 	}
-	change.Remaining, err = upstreams.RemainingFiles(ctx, c, r.Node)
+	change.Remaining, err = upstreams.RemainingFiles(ctx, c, r.Node, r.Revoke)
 	return change, info, err
 }
 
@@ -131,7 +131,7 @@ func (h *Handlers) decommission(ctx context.Context, c *operation.Call, r *decom
 	result.Homes = moves.Count
 	result.Bytes = moves.Bytes
 	result.Notes = moves.Notes
-	result.Remaining, err = upstreams.RemainingFiles(ctx, c, r.Node)
+	result.Remaining, err = upstreams.RemainingFiles(ctx, c, r.Node, false)
 	return result, err
 }
 

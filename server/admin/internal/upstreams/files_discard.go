@@ -14,7 +14,7 @@ func (j *filesJob) discard(ctx context.Context, spec *adminapi.FilesChangeSpec) 
 	if spec.Unused {
 		j.bound = nil
 	}
-	copies, err := j.findCopies(ctx, spec.Unused)
+	copies, besideHome, err := j.findCopies(ctx, spec.Unused)
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (j *filesJob) discard(ctx context.Context, spec *adminapi.FilesChangeSpec) 
 	})
 	j.each(ctx, "discarding copies", copies, func(f *record.Files) error {
 		if !spec.DryRun {
-			if err := j.propose(ctx, &fsm.DiscardCopy{ID: f.ID, Node: f.Node}); err != nil {
+			if err := j.discardCopy(ctx, f, besideHome[copyPlace{f.ID, f.Node}]); err != nil {
 				return err
 			}
 		}
@@ -44,24 +44,35 @@ func (j *filesJob) discard(ctx context.Context, spec *adminapi.FilesChangeSpec) 
 	return nil
 }
 
+// discardCopy deletes the copy f. If besideHome is set, its node also serves the owner's home, which remains.
+func (j *filesJob) discardCopy(ctx context.Context, f *record.Files, besideHome bool) error {
+	if !besideHome {
+		return j.propose(ctx, &fsm.DiscardCopy{ID: f.ID, Node: f.Node})
+	}
+	_, err := j.query(ctx, f.Node, homes.Query{DiscardSetAside: &f.ID})
+	return err
+}
+
+// A copyPlace identifies the copies of one owner on one node.
+type copyPlace struct {
+	id   record.FilesID
+	node string
+}
+
 // findCopies returns the selected copies that the discard of j.bound would leave. Home is set unless a node has only a
-// marker or a cache.
-func (j *filesJob) findCopies(ctx context.Context, onlyUnused bool) ([]record.Files, error) {
+// marker or a cache. besideHome has those whose nodes also serve the owner.
+func (j *filesJob) findCopies(ctx context.Context, onlyUnused bool) (copies []record.Files, besideHome map[copyPlace]bool, err error) {
 	if !j.transfers {
-		return nil, nil
+		return nil, nil, nil
 	}
 	discarded := make(map[record.FilesID]bool)
 	for _, f := range j.bound {
 		discarded[f.ID] = true
 	}
-	type place struct {
-		id   record.FilesID
-		node string
-	}
-	seen := make(map[place]bool)
-	var copies []record.Files
+	seen := make(map[copyPlace]bool)
+	besideHome = make(map[copyPlace]bool)
 	add := func(f record.Files) {
-		at := place{f.ID, f.Node}
+		at := copyPlace{f.ID, f.Node}
 		if !discarded[f.ID] && !seen[at] && j.filter.matches(f.ID, f.Node) && j.authorize(&f) {
 			copies = append(copies, f)
 		}
@@ -86,13 +97,14 @@ func (j *filesJob) findCopies(ctx context.Context, onlyUnused bool) ([]record.Fi
 		}
 		found, err := j.copiesOn(ctx, node, *query)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, c := range found {
+			besideHome[copyPlace{c.ID, node}] = c.Served
 			add(record.Files{ID: c.ID, Node: node, Home: c.Unused || c.SetAside != ""})
 		}
 	}
-	return copies, nil
+	return copies, besideHome, nil
 }
 
 // copiesOn returns all pages of a node's response to q.

@@ -72,8 +72,8 @@ func (j *filesJob) useCopy(ctx context.Context, f *record.Files, to string) erro
 		}
 	}
 
-	// A repeated move also selects the homes that have arrived. Only a request for one user passes a home on.
-	q.KeepHolder = j.transfers && f.Node == to && !j.filter.namesUser()
+	// Only a request for one user passes a home on.
+	q.KeepHolder = j.transfers && !j.filter.namesUser()
 	q.Accept = f
 	target, err := j.query(ctx, to, q)
 	if err != nil {

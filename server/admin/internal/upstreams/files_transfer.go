@@ -29,14 +29,24 @@ func (j *filesJob) sharedNode(alias string) string {
 func (j *filesJob) targets(f *record.Files, only string) ([]string, error) {
 	u := j.upstreams[f.ID.Alias]
 	need := u.Requirement()
-	var nodes []string
+	if u.Disabled {
+		need.Installation = "" // the nodes install the package when it is enabled
+	}
+	var nodes, unable []string
 	for _, m := range j.members {
 		report := j.reports[m.Node]
 		available := report != nil && !report.Leaving && m.Node != j.vacating
 		selected := only == "" || only == m.Node
-		if available && selected && (u.Disabled || need.MetBy(&m)) {
+		switch {
+		case !available || !selected:
+		case need.MetBy(&m):
 			nodes = append(nodes, m.Node)
+		default:
+			unable = append(unable, m.Node)
 		}
+	}
+	if len(nodes) == 0 && u.Disabled { // its command can be gone permanently
+		nodes = unable
 	}
 
 	// On another node, the user would see an empty or outdated copy of the shared paths.
@@ -58,14 +68,28 @@ func (j *filesJob) targets(f *record.Files, only string) ([]string, error) {
 		WithHint("a new node must first have the command, and install its package; to see why, run: mcpraft doctor")
 }
 
-// reserve chooses among nodes the one with the shared files of an upstream, or else the one with the fewest homes.
-// It counts one more home there.
-func (j *filesJob) reserve(alias string, nodes []string) string {
+// withSameDir returns those of nodes on which the home of f would have the same path, or else all. A server can have
+// stored that path.
+func (j *filesJob) withSameDir(f *record.Files, nodes []string) []string {
+	source := j.reports[f.Node]
+	if source == nil {
+		return nodes
+	}
+	same := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return j.reports[node].Dir != source.Dir })
+	if len(same) == 0 {
+		return nodes
+	}
+	return same
+}
+
+// reserve chooses among nodes the one with the shared files of the upstream of f, or else the one with the fewest
+// homes. It counts one more home there.
+func (j *filesJob) reserve(f *record.Files, nodes []string) string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	node := j.sharedNodes[alias]
+	node := j.sharedNodes[f.ID.Alias]
 	if !slices.Contains(nodes, node) {
-		node = slices.MinFunc(nodes, func(a, b string) int { return cmp.Compare(j.homeCounts[a], j.homeCounts[b]) })
+		node = slices.MinFunc(j.withSameDir(f, nodes), func(a, b string) int { return cmp.Compare(j.homeCounts[a], j.homeCounts[b]) })
 	}
 	j.homeCounts[node]++
 	return node
@@ -86,7 +110,7 @@ func (j *filesJob) transfer(ctx context.Context, f *record.Files, only string, r
 	}
 	var firstError error
 	for len(nodes) > 0 && ctx.Err() == nil {
-		to := j.reserve(f.ID.Alias, nodes)
+		to := j.reserve(f, nodes)
 		nodes = slices.DeleteFunc(nodes, func(node string) bool { return node == to })
 		failure := j.transferWhenIdle(ctx, f, to, run)
 		if failure == nil {

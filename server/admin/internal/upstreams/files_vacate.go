@@ -95,6 +95,20 @@ func (e *Evacuation) checkDisk(ctx context.Context) error {
 		return fault.New(fault.Conflict, "cannot remove node %s: it cannot check all its files: %s", e.node, report.ScanError).
 			WithHint("correct that on the node, and repeat the command; if you do not need its files, stop the node first")
 	}
+	return e.noteSetAside(ctx)
+}
+
+// noteSetAside reports the homes that the node has set aside. An administrator has chosen other copies, so they do not
+// stop the removal.
+func (e *Evacuation) noteSetAside(ctx context.Context) error {
+	report, err := e.job.query(ctx, e.node, homes.Query{Copies: new(homes.CopyQuery)})
+	if err != nil {
+		return err
+	}
+	if len(report.Copies) > 0 {
+		e.job.note("only the disk of %s has homes that were set aside, such as %s; copy the directories that end in .moved before "+
+			"you erase the disk, if you need them", e.node, report.Copies[0].SetAside)
+	}
 	return nil
 }
 
@@ -143,8 +157,9 @@ func (e *Evacuation) Move(ctx context.Context) (count int, err error) {
 		WithHint("%s", j.result.Failures[0].Error.Hint)
 }
 
-// RemainingFiles returns the files that are bound to a removed node, or nil. It reads only this node's replica.
-func RemainingFiles(ctx context.Context, c *operation.Call, node string) (*adminapi.RemainingFiles, error) {
+// RemainingFiles returns the files that are bound to a removed node, or nil. With unused, it includes the copies that
+// the node has retained after a restore. It reads only this node's replica.
+func RemainingFiles(ctx context.Context, c *operation.Call, node string, unused bool) (*adminapi.RemainingFiles, error) {
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Any)
 	if err != nil {
 		return nil, err
@@ -155,8 +170,14 @@ func RemainingFiles(ctx context.Context, c *operation.Call, node string) (*admin
 		if err != nil {
 			return nil, err
 		}
-		if f.Node != node {
+		isRetained := unused && slices.Contains(retainingNodes(&f), node)
+		if f.Node != node && !isRetained {
 			continue
+		}
+		item := describeFiles(c, &f)
+		if isRetained {
+			item.Node = node
+			item.State = adminapi.FilesUnused
 		}
 		if remaining == nil {
 			remaining = new(adminapi.RemainingFiles)
@@ -166,7 +187,7 @@ func RemainingFiles(ctx context.Context, c *operation.Call, node string) (*admin
 			remaining.Archived++
 		}
 		if len(remaining.Items) < adminapi.MaxChangedFiles {
-			remaining.Items = append(remaining.Items, describeFiles(c, &f))
+			remaining.Items = append(remaining.Items, item)
 		}
 	}
 	return remaining, nil

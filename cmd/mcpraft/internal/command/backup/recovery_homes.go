@@ -80,7 +80,7 @@ func (r *RecoveryReport) planHomes(fs vfs.FS, dir, node, sandboxDir string) erro
 				continue
 			}
 			r.Homes = plan
-			if f.Node == node && (sandboxDir == "" || homes.Has(sandboxDir, f.ID)) {
+			if f.Node == node && (sandboxDir == "" || homes.Has(sandboxDir, &f)) {
 				plan.Staying++
 				continue
 			}

@@ -160,9 +160,13 @@ func (r *removal) show(p *cli.Page, result adminapi.Decommission) {
 
 func showRemainingFiles(p *cli.Page, node string, remaining *adminapi.RemainingFiles) {
 	p.Line("")
-	p.Line("Keep the disk of %s. It still has the files of %s, whose calls now fail:", node, cli.Plural(int(remaining.Count), "owner"))
-	p.Table([]string{"UPSTREAM", "USER", "ARCHIVE"}, cli.Map(remaining.Items, func(f adminapi.Files) []string {
-		return []string{f.Upstream, p.FilesOwner(f), p.ArchiveAge(f)}
+	p.Line("Keep the disk of %s. It still has the files of %s:", node, cli.Plural(int(remaining.Count), "owner"))
+	p.Table([]string{"UPSTREAM", "USER", "ARCHIVE", "EFFECT"}, cli.Map(remaining.Items, func(f adminapi.Files) []string {
+		effect := "calls fail"
+		if f.State == adminapi.FilesUnused {
+			effect = "a restored home is in use, which can lack writes of this copy"
+		}
+		return []string{f.Upstream, p.FilesOwner(f), p.ArchiveAge(f), effect}
 	}))
 	if more := int(remaining.Count) - len(remaining.Items); more > 0 {
 		p.Line("and %d more", more)
