@@ -121,10 +121,19 @@ var (
 	plainVariable = regexp.MustCompile(`^(?i:PATH|HOME|USER|LANG|LC_\w+|TZ|TERM|NO_PROXY)$`)
 
 	// plainValue matches a short word or number, such as debug or 8080.
-	plainValue = regexp.MustCompile(`^([A-Za-z_-]{1,12}|\d{1,5})$`)
+	plainValue = regexp.MustCompile(`^([A-Za-z][A-Za-z_-]{0,11}|\d{1,5}(x\d{1,5})?)$`)
 
 	// plainName matches the name of a package, a module or a file, with an optional version, or a list of such names.
-	plainName = regexp.MustCompile(`^@?` + plainWord + `([-_./,\[]` + plainWord + `\]?)*((@|[=>~]=)(latest|[\^~v]?\d[\d.]{0,15}))?$`)
+	plainName = regexp.MustCompile(`^@?` + plainWord + `([-_./,\[]` + plainWord + `\]?)*((@|[=<>~]=|[<>])(latest|[\^~v]?\d[\d.]{0,15}))?$`)
+
+	// wordAndDigit matches a name that is as likely to be a password, such as winter7.
+	wordAndDigit = regexp.MustCompile(`^[a-z]+\d$`)
+
+	// plainFlag matches the name of a flag, but not a short flag with its value, such as -pWinter26.
+	plainFlag = regexp.MustCompile(`^(--?|-[A-Za-z]{1,3}|-[a-z]+(-[a-z]+)*|--[A-Za-z]+\d?([-_.][A-Za-z]+\d?)*)$`)
+
+	// base64Value matches a key that can begin with a slash, like a path.
+	base64Value = regexp.MustCompile(`^/[A-Za-z0-9+/]{19,}={0,2}$`)
 
 	// userAndPassword matches a value such as app:secret, but not a host with its port.
 	userAndPassword = regexp.MustCompile(`:.*\D`)
@@ -144,7 +153,8 @@ func isSetting(name, value string) bool {
 		return false
 	}
 	namesSetting := redact.IsSetting(name, value) && !userAndPassword.MatchString(value)
-	return isLocation(value) || plainValue.MatchString(value) || namesSetting
+	isPlain := plainValue.MatchString(value) || plainName.MatchString(value) && !wordAndDigit.MatchString(value)
+	return isLocation(value) || isPlain || namesSetting
 }
 
 func argumentsHaveKey(args []string) bool {
@@ -152,18 +162,17 @@ func argumentsHaveKey(args []string) bool {
 	for _, arg := range args {
 		name, value := flag, arg
 		flag = ""
-		if strings.HasPrefix(arg, "-") {
-			var hasValue bool
-			name, value, hasValue = strings.Cut(arg, "=")
-			if !hasValue {
-				flag = arg
-			}
-		}
-		if value == "" {
+		ownName, ownValue, hasValue := strings.Cut(arg, "=")
+		switch {
+		case !plainFlag.MatchString(ownName):
+		case hasValue:
+			name = ownName
+			value = ownValue
+		default:
+			flag = arg
 			continue
 		}
-		isName := plainName.MatchString(value) && !looksSecret(name, value)
-		if name == "--env-file" || !isName && !isSetting(name, value) {
+		if name == "--env-file" || !isSetting(name, value) {
 			return true
 		}
 	}
@@ -180,7 +189,10 @@ func looksSecret(name, value string) bool {
 }
 
 func isLocation(value string) bool {
-	for _, prefix := range []string{"/", "./", "${HOME}", confine.HomeMarker} {
+	if base64Value.MatchString(value) && strings.ContainsAny(value, "+=") {
+		return false
+	}
+	for _, prefix := range []string{"/", "./", "~/", "${HOME}", confine.HomeMarker} {
 		if strings.HasPrefix(value, prefix) {
 			return true
 		}
