@@ -19,6 +19,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`while read .*mcpraft (auth sign-out|token rotate)`, "ends the credentials of the sandbox; test/dist runs these commands"},
 	{`to undo: printf`, "is part of the output of a restore; test/cluster runs these commands"},
 	{`mcpraft cluster remove mcpraft-\d`, "names a Kubernetes pod"},
+	{`mcpraft upstreams files .*--unused --to`, "needs a node that has returned with its homes; test/cluster runs this command"},
 	{`(^|&& )ssh \S+ sudo mcpraft`, "needs the package and systemd; test/dist runs these commands"},
 	{`mcpraft init .*--issuer`, "needs HTTPS URLs, which the sandbox replaces; test/dist runs this command"},
 	{`apply -f (github|sales|approvals|ci)\.yaml|ci-agent`, "needs the issuer and the servers of its files; TestCommonSetups runs these commands"},

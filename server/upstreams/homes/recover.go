@@ -55,8 +55,14 @@ func HasAny(dir string) bool {
 // Has reports whether a node with the sandbox directory dir has the home of f, and would serve it.
 func Has(dir string, f *record.Files) bool {
 	s := Store{c: Config{Dir: dir}}
+	return s.holds(f.ID) && !HasOlder(dir, f)
+}
+
+// HasOlder reports whether a node with the sandbox directory dir would set its home aside for the archive of f.
+func HasOlder(dir string, f *record.Files) bool {
+	s := Store{c: Config{Dir: dir}}
 	m, _ := readMarker(s.path(f.ID)) // the start of a process reports the error
-	return s.holds(f.ID) && !m.predatesArchive(f)
+	return m.predatesArchive(f)
 }
 
 // RunReturns brings back the homes after a restore of the cluster, until ctx is done.

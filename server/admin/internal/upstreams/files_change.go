@@ -113,7 +113,8 @@ func (j *filesJob) checkSpec(spec *adminapi.FilesChangeSpec) error {
 		return fault.New(fault.Unsupported, "cannot change the files: the request needs cluster version %d", fsm.HomeArchivesSince).
 			WithHint("upgrade all nodes; to see which are left, run: mcpraft status")
 	}
-	if spec.To == "" {
+	selectsNothing := len(j.bound) == 0 && !spec.Unused
+	if spec.To == "" || selectsNothing {
 		return nil
 	}
 	if !slices.Contains(j.memberNames(), spec.To) {

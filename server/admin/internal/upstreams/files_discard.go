@@ -92,7 +92,8 @@ func (j *filesJob) findCopies(ctx context.Context, onlyUnused bool) (copies []re
 			continue
 		}
 		if j.reports[node] == nil {
-			j.note("%s does not respond, and deletes the discarded files when it is back; repeat the command then, in case it has other copies", node)
+			j.note("%s does not respond, and deletes the discarded files when it is back; to list any other copies then, run: "+
+				"mcpraft upstreams files --node %[1]s --unused", node)
 			continue
 		}
 		found, err := j.copiesOn(ctx, node, *query)

@@ -109,6 +109,9 @@ func (j *filesJob) serveUnused(ctx context.Context, to string) error {
 		return err
 	}
 	copies := slices.DeleteFunc(report.Unused, func(f record.Files) bool { return !j.filter.matches(f.ID, to) || !j.authorize(&f) })
+	if len(copies) == 0 {
+		j.note("a home that was set aside cannot be served with --to; see docs/guides/stdio-files.md#unused-copies")
+	}
 	j.each(ctx, "switching homes", copies, func(unused *record.Files) error {
 		f, err := j.binding(ctx, unused.ID)
 		if err != nil {

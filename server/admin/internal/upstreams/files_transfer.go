@@ -47,6 +47,7 @@ func (j *filesJob) targets(f *record.Files, only string) ([]string, error) {
 	}
 	if len(nodes) == 0 && u.Disabled { // its command can be gone permanently
 		nodes = unable
+		j.note("no selected node has the command of the disabled upstream %s; add it there before you enable the upstream", f.ID.Alias)
 	}
 
 	// On another node, the user would see an empty or outdated copy of the shared paths.

@@ -95,6 +95,9 @@ func (e *Evacuation) checkDisk(ctx context.Context) error {
 		return fault.New(fault.Conflict, "cannot remove node %s: it cannot check all its files: %s", e.node, report.ScanError).
 			WithHint("correct that on the node, and repeat the command; if you do not need its files, stop the node first")
 	}
+	if report.ScanError != "" { // a later check reports the copies
+		return nil
+	}
 	return e.noteSetAside(ctx)
 }
 

@@ -21,6 +21,7 @@ const maxNamedHomes = 20
 // A homesPlan states what a recovery does with the homes of stdio servers.
 type homesPlan struct {
 	Staying    int       `json:"staying"`               // on the recovered node's disk
+	SetAside   int       `json:"set_aside,omitempty"`   // on that disk, but from an older archive than the restored one
 	Returning  homeGroup `json:"returning"`             // from their archives, once the cluster runs
 	Elsewhere  homeGroup `json:"on_other_nodes"`        // they stay if their nodes still have them
 	Undecided  homeGroup `json:"undecided"`             // missing on the recovered node, and restored only on request
@@ -84,6 +85,9 @@ func (r *RecoveryReport) planHomes(fs vfs.FS, dir, node, sandboxDir string) erro
 				plan.Staying++
 				continue
 			}
+			if f.Node == node && homes.HasOlder(sandboxDir, &f) {
+				plan.SetAside++
+			}
 			hasArchive := !f.Archive.ID.IsZero()
 			if !hasArchive {
 				plan.NoArchive = append(plan.NoArchive, describeHome(&f))
@@ -134,12 +138,16 @@ func (h *homesPlan) draw(p *cli.Page) {
 		p.Line("  returning once the cluster runs: %d, from %s", h.Returning.Count, h.Returning.archives())
 		p.Line("    the nodes need this cluster's backup.destination; a former node that still has a home keeps it")
 	}
+	if h.SetAside > 0 {
+		p.Line("  replaced on %s: %d, which an earlier restore took from older archives", h.node, h.SetAside)
+		p.Line("    they are set aside with their later writes, and so are such homes on the other nodes")
+	}
 	if h.Elsewhere.Count > 0 {
 		p.Line("  staying on %s: %d", strings.Join(h.OtherNodes, ", "), h.Elsewhere.Count)
 	}
 	if h.Elsewhere.Oldest != "" {
 		if h.automatic {
-			p.Line("    a node that joins without its homes restores them")
+			p.Line("    a node that joins without its homes restores them, as does a node whose homes came from older archives")
 		}
 		p.Line("    if a node is lost, restore its %s: mcpraft upstreams files --node NODE --restore", h.Elsewhere.archives())
 	}
