@@ -79,8 +79,10 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 	if err := upstreams.AddUnsandboxed(ctx, c, &view); err != nil {
 		return adminapi.ClusterStatus{}, info, err
 	}
-	if err := upstreams.AddUntrackedFiles(ctx, c, &view); err != nil {
-		return adminapi.ClusterStatus{}, info, err
+	if !h.Laptop { // its servers cannot start on another node
+		if err := upstreams.AddUntrackedFiles(ctx, c, &view); err != nil {
+			return adminapi.ClusterStatus{}, info, err
+		}
 	}
 	addNodeCertificates(&view, certificates)
 	addNodeProblems(&view, own)

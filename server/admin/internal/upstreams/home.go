@@ -107,7 +107,8 @@ func (c *homeChange) checkFailover(r *adminapi.PutUpstreamRequest) error {
 func (c *homeChange) checkSameHome(ctx context.Context) error {
 	old, next := c.old, c.next
 	keepsNothing := old.Files == record.FilesDiscard && !old.NodeHome
-	if old.Transport != record.TransportStdio || keepsNothing {
+	returnsToClient := c.h.Laptop && next.Transport == record.TransportClient // which has the same home as the node
+	if old.Transport != record.TransportStdio || keepsNothing || returnsToClient {
 		return nil
 	}
 	sameProgram := next.Transport == old.Transport && next.Program() == old.Program()
