@@ -26,6 +26,7 @@ linters:
       exclude-functions:
         - (io.Closer).Close
         - (*os.File).Close
+        - (*os.Root).Close
         - (net.Conn).Close
         - (net.Listener).Close
         - (*net.TCPConn).Close

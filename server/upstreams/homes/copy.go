@@ -116,7 +116,7 @@ func (s *Store) createUnlinked() (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(staging)
+	defer func() { _ = os.RemoveAll(staging) }() // on error, the next start deletes it
 	return os.OpenFile(filepath.Join(staging, "copy"), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 }
 

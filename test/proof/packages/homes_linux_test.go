@@ -225,7 +225,7 @@ func (c *homesCluster) callAs(user, avoided string, call toolCall) (text string,
 	endpoint := &mcp.StreamableClientTransport{Endpoint: "https://" + c.nodes[names[0]].host + c.ports[mcpPort] + "/mcp", HTTPClient: client}
 	session, err := mcp.NewClient(&mcp.Implementation{Name: "proof", Version: "1"}, nil).Connect(c.T.Context(), endpoint, nil)
 	check(c.T, err)
-	defer session.Close()
+	defer func() { _ = session.Close() }()
 
 	result, err := session.CallTool(c.T.Context(), &mcp.CallToolParams{Name: call.tool, Arguments: json.RawMessage(call.arguments)})
 	if err != nil {
