@@ -32,6 +32,9 @@ var exemptions = map[string]string{
 	"Field Package":          "it selects the program of a stdio server, as the generated Command does",
 	"Field Locks":            "a trial sets it, and no call reads it",
 	"Field RequireSandbox":   "a simulated process has no sandbox",
+	"Field NodeHome":         "it selects a directory, and a simulated process has no home",
+	"Field Downloads":        "only the portal reads it; test/cluster downloads under each rule",
+	"Field HadSharedKey":     "the node sets it, and only the portal reads it",
 }
 
 func TestEveryFeatureIsGeneratedOrExempt(t *testing.T) {
