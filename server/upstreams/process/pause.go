@@ -10,8 +10,10 @@ import (
 	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
-// pausePoll is the interval at which Pause checks whether a family has stopped.
-const pausePoll = time.Millisecond
+const (
+	pausePoll    = time.Millisecond // between checks of whether a family has stopped
+	pauseAttempt = 50               // checks before a family that has not stopped runs again
+)
 
 // Pause stops the child's family with SIGSTOP, and waits until none of its threads runs. The caller must call Resume,
 // also after an error.
@@ -19,21 +21,29 @@ func (p *Process) Pause(ctx context.Context) error {
 	if p.simulated != nil {
 		return nil
 	}
-	for {
+	for check := 1; ; check++ {
 		p.signalPause()
-
-		// Only a family that has stopped cannot add a group.
-		stopped := true
-		for _, pid := range p.followNow().pids {
-			stopped = stopped && isStopped(pid)
-		}
-		if stopped {
+		if p.familyHasStopped() {
 			return nil
+		}
+		if check%pauseAttempt == 0 {
+			// A parent in vfork cannot stop until its child has called exec, which a stopped child never does.
+			p.Resume()
 		}
 		if err := wait.Sleep(ctx, pausePoll); err != nil {
 			return err
 		}
 	}
+}
+
+// familyHasStopped also finds the family's new groups. Only a family that has stopped cannot add a group.
+func (p *Process) familyHasStopped() bool {
+	for _, pid := range p.followNow().pids {
+		if !isStopped(pid) {
+			return false
+		}
+	}
+	return true
 }
 
 func (p *Process) signalPause() {

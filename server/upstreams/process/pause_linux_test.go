@@ -1,6 +1,7 @@
 package process_test
 
 import (
+	"context"
 	"os"
 	"strings"
 	"testing"
@@ -49,4 +50,18 @@ func TestAPausedChildCanSaveWhenItIsStopped(t *testing.T) {
 	if !p.Succeeded() {
 		t.Errorf("the child has ended with %v", p.Err())
 	}
+}
+
+// A shell starts each program with vfork.
+func TestPauseStopsAFamilyThatIsStartingAProgram(t *testing.T) {
+	p, _ := start(t, shell(`while :; do /bin/true; done`))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for range 100 {
+		if err := p.Pause(ctx); err != nil {
+			t.Fatal(err)
+		}
+		p.Resume()
+	}
+	p.Kill("the test has ended")
 }
