@@ -11,6 +11,9 @@ type Installation struct {
 	Dir      string // without symbolic links; "" if the program is not a package
 	Writable bool
 
+	// Support is a read-only directory with the node's loaders and certificates, without symbolic links.
+	Support string
+
 	// Runtimes lists the node's programs that the package needs, such as its interpreter. The sandbox derives
 	// no grant from the program itself, whose links and first line the package controls.
 	Runtimes []string

@@ -117,6 +117,9 @@ func (r *ruleset) grantPolicy(s *Sandbox, cmd *exec.Cmd, p *Policy) error {
 	} else if in.Dir != "" {
 		r.add(in.Dir, readRights, nil)
 	}
+	if p.Installation.Support != "" {
+		r.add(p.Installation.Support, readRights, nil)
+	}
 	return nil
 }
 

@@ -11,9 +11,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -38,13 +35,13 @@ func (s *Sandbox) launch(cmd *exec.Cmd, p *Policy) (err error) {
 	sharedPort := 0 // the proxy's port in the node's network namespace
 	switch {
 	case s.Plan.namespace:
-		cmd.Env = withProxy(cmd.Env, namespaceProxyPort)
+		cmd.Env = withProxy(cmd.Env, namespaceProxyPort, p, &s.Plan)
 	case s.Plan.proxied():
 		if s.Proxy, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 			return fmt.Errorf("cannot open a port for the sandbox's proxy: %w", err)
 		}
 		sharedPort = s.Proxy.Addr().(*net.TCPAddr).Port
-		cmd.Env = withProxy(cmd.Env, sharedPort)
+		cmd.Env = withProxy(cmd.Env, sharedPort, p, &s.Plan)
 	}
 	q.Env = cmd.Environ()
 	rules, err := newRuleset(&s.Plan, sharedPort)
@@ -68,22 +65,6 @@ func (s *Sandbox) launch(cmd *exec.Cmd, p *Policy) (err error) {
 	default:
 		return errors.New(result.Problem)
 	}
-}
-
-// withProxy returns env with the variables that send all HTTP clients to the proxy.
-func withProxy(env []string, port int) []string {
-	env = slices.DeleteFunc(env, func(variable string) bool {
-		name, _, _ := strings.Cut(strings.ToLower(variable), "=")
-		return slices.Contains([]string{"no_proxy", "all_proxy", "npm_config_noproxy"}, name)
-	})
-	for _, name := range []string{"HTTPS_PROXY", "HTTP_PROXY", "https_proxy", "http_proxy", "npm_config_proxy", "npm_config_https_proxy"} {
-		env = append(env, name+"=http://127.0.0.1:"+strconv.Itoa(port))
-	}
-	for _, scheme := range []string{"http", "https"} {
-		env = withJavaProperty(env, scheme+".proxyHost", "127.0.0.1")
-		env = withJavaProperty(env, scheme+".proxyPort", strconv.Itoa(port))
-	}
-	return append(env, "NODE_USE_ENV_PROXY=1")
 }
 
 // runLauncher starts cmd as the launcher and sends it q. If the result and the error are nil, the
