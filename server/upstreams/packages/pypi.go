@@ -121,6 +121,7 @@ func (pypi) launch(c *process.Command, in *installation, script string) {
 			dirs[i] = filepath.Join(in.dir, linksDir)
 		}
 	}
+	c.Sandbox.Installation.Links = filepath.Join(in.dir, linksDir)
 	c.Env = append(c.Env, "PATH="+bin+":"+strings.Join(dirs, ":"))
 	if script != "" {
 		c.Path, c.Loader = filepath.Join(bin, "python"), []string{"-c", pythonLoader, script}

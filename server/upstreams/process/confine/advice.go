@@ -12,7 +12,7 @@ const sharedMemory = "/dev/shm"
 
 // Patterns for the output of a program that a sandbox has restricted.
 var (
-	denial        = regexp.MustCompile(`(?i)EACCES|EPERM|EAI_AGAIN|permission denied|AccessDenied|not permitted|no new privileges|name resolution|UnknownHost|unable to access jarfile|could not find or load main class`)
+	denial        = regexp.MustCompile(`(?i)EACCES|EPERM|EROFS|read-only file system|EAI_AGAIN|permission denied|AccessDenied|not permitted|no new privileges|name resolution|UnknownHost|unable to access jarfile|could not find or load main class`)
 	memoryDenial  = regexp.MustCompile(`SemLock|sem_open|shm_open|/dev/shm`)
 	socketDenial  = regexp.MustCompile(`AF_UNIX|UnixDomain|SocketListener|process_singleton|\.sock\b`)
 	networkDenial = regexp.MustCompile(`(?i)EAI_AGAIN|name resolution|UnknownHost|SocketException|socket\.py|(connect|listen) E[A-Z]|dial (tcp|udp)|tcp open`)

@@ -409,6 +409,7 @@ func BenchmarkStart(b *testing.B) {
 		{"shield", Policy{Level: Shield, Protected: protected}},
 		{"strict", Policy{Level: Strict, Protected: protected}},
 		{"strict with hosts", Policy{Level: Strict, Protected: protected, Network: Proxied}},
+		{"package", Policy{Level: Strict, Protected: protected, Network: Proxied, Untrusted: true}},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			for l := NewLauncher(dir); b.Loop(); {

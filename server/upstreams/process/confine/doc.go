@@ -22,5 +22,8 @@
 // directory on the way to that path. The program can therefore not create entries directly in these
 // directories, and cannot open entries that appear in them after it has started.
 //
+// Where the machine allows namespaces, a package also gets a private root directory. It holds only the
+// granted paths, so the package can have Unix sockets, /tmp and /dev/shm without reaching the machine's.
+//
 // The sandbox works on Linux on amd64 and arm64. docs/guides/sandbox.md lists what it does not stop.
 package confine

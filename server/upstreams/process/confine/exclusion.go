@@ -47,16 +47,25 @@ func newExclusion(lists ...[]string) *exclusion {
 // It returns "" for a device or a path in /proc, such as /dev/stdout. These hold no data, and
 // excluding a path in /proc would hide every process that starts later from itself.
 func resolve(path string) (target string, parents []string) {
+	target, parents, _ = resolveLinks(path)
+	return target, parents
+}
+
+// resolveLinks is like resolve, but also returns the content of each symbolic link on the way, by its path.
+func resolveLinks(path string) (target string, parents []string, links map[string]string) {
 	target = "/"
+	links = make(map[string]string)
 	rest := strings.Split(path, "/")
-	for links := 0; len(rest) > 0; {
+	for followed := 0; len(rest) > 0; {
 		name := rest[0]
-		if rest = rest[1:]; name == "" || name == "." {
+		rest = rest[1:]
+		if name == "" || name == "." {
 			continue
 		}
 		dir := target
-		if target = filepath.Join(dir, name); target == "/proc" {
-			return "", nil
+		target = filepath.Join(dir, name)
+		if target == "/proc" {
+			return "", nil, nil
 		}
 		parents = append(parents, dir)
 		info, err := os.Lstat(target)
@@ -64,21 +73,24 @@ func resolve(path string) (target string, parents []string) {
 			break
 		}
 		if info.Mode()&fs.ModeCharDevice != 0 {
-			return "", nil
+			return "", nil, nil
 		}
 		if info.Mode()&fs.ModeSymlink == 0 {
 			continue
 		}
 		link, err := os.Readlink(target)
-		if links++; err != nil || links > maxLinks {
+		followed++
+		if err != nil || followed > maxLinks {
 			break
 		}
-		if target = dir; filepath.IsAbs(link) {
+		links[target] = link
+		target = dir
+		if filepath.IsAbs(link) {
 			target = "/"
 		}
 		rest = append(strings.Split(link, "/"), rest...)
 	}
-	return target, parents
+	return target, parents, links
 }
 
 // modifiable returns the read-only paths that this process's user could change or replace. The

@@ -14,6 +14,9 @@ type Installation struct {
 	// Support is a read-only directory with the node's loaders and certificates, without symbolic links.
 	Support string
 
+	// Links is a read-only directory in the PATH, without symbolic links in its path, that holds links to the node's programs.
+	Links string
+
 	// Runtimes lists the node's programs that the package needs, such as its interpreter. The sandbox derives
 	// no grant from the program itself, whose links and first line the package controls.
 	Runtimes []string

@@ -35,6 +35,9 @@ type request struct {
 	Probe  bool // restrict the launcher and report, instead of executing a program
 	Listen bool // the launcher is in a new network namespace
 
+	Root []rootEntry // if not empty, the launcher is in a new mount namespace
+	Dir  string      // the working directory in Root
+
 	Path         string
 	Args, Env    []string
 	Filter       []unix.SockFilter
@@ -65,6 +68,9 @@ func launcherMain() {
 	err := gob.NewDecoder(control).Decode(&q)
 	if err == nil {
 		err = respond(&q)
+	}
+	if err == nil && len(q.Root) > 0 {
+		err = enterRoot(q.Root, q.Dir)
 	}
 	ruleset := rulesetFD
 	if err == nil && q.Probe {

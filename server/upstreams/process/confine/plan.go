@@ -17,12 +17,16 @@ const (
 	abiUnixSockets = 9
 )
 
+// portsProblem is the reason why a policy with ports has no network namespace on any machine.
+const portsProblem = "sandbox.ports rules out a network namespace"
+
 // Support describes what a machine can enforce.
 type Support struct {
 	ABI     int    // Landlock ABI version; 0 if no sandbox can be enforced
 	Problem string // why ABI is 0
 
 	NamespaceProblem string // why network namespaces are unavailable; "" if they are available
+	RootProblem      string // why a machine with network namespaces cannot provide a private root; "" if it can
 }
 
 // SignalGap returns why a sandboxed program can signal the node, or "" if it cannot.
@@ -51,7 +55,15 @@ type Plan struct {
 	untrusted bool
 	namespace bool // the program gets a new network namespace
 
+	privateRoot bool   // the program gets a root directory that holds only its grants
+	readSocket  string // with privateRoot, a Unix socket that the policy grants only for reading
+
 	sharesMemory bool // a strict policy grants sharedMemory
+
+	// Why a strict program lacks each ability; "" if it has the ability.
+	listenProblem       string // listening on loopback; with a network, that also rules out listening on a Unix socket
+	unixSocketProblem   string // creating Unix sockets
+	sharedMemoryProblem string // POSIX semaphores and shared memory
 }
 
 // plan returns the plan for p, or an error if p must not run on this machine.
@@ -70,11 +82,10 @@ func (s Support) plan(p *Policy) (Plan, error) {
 	}
 	plan := Plan{Level: p.Level, Enforced: p.Level, SignalGap: s.SignalGap(), abi: s.ABI, network: AnyNetwork}
 	if p.Level == Strict {
-		plan.network, plan.ports, plan.untrusted = p.Network, p.Ports, p.Untrusted
-		if len(p.Ports) > 0 {
-			s.NamespaceProblem = "sandbox.ports rules out a network namespace"
-		}
-		plan.namespace = plan.proxied() && s.NamespaceProblem == ""
+		plan.isolate(s, p)
+	}
+	if len(plan.ports) > 0 {
+		s.NamespaceProblem = portsProblem
 	}
 	if len(plan.ports) > 0 && s.ABI < abiTCP {
 		return Plan{}, fmt.Errorf("cannot restrict ports: the kernel has Landlock ABI %d, and sandbox.ports needs ABI 4 (Linux 6.7)", s.ABI)
@@ -95,6 +106,48 @@ func (s Support) plan(p *Policy) (Plan, error) {
 		plan.weaken("network_mode is observe, which allows all hosts")
 	}
 	return plan, nil
+}
+
+// isolate selects the namespaces of a strict program, and records what the program cannot do.
+func (p *Plan) isolate(s Support, policy *Policy) {
+	p.network = policy.Network
+	p.ports = policy.Ports
+	p.untrusted = policy.Untrusted
+
+	networkProblem := s.NamespaceProblem
+	switch {
+	case len(p.ports) > 0:
+		networkProblem = portsProblem
+	case p.network == NoNetwork && !p.untrusted:
+		networkProblem = "sandbox.network is none"
+	}
+	p.namespace = p.network != AnyNetwork && networkProblem == ""
+	if p.network != AnyNetwork {
+		p.listenProblem = networkProblem
+	}
+
+	rootProblem := cmp.Or(s.NamespaceProblem, s.RootProblem)
+	if !p.untrusted {
+		rootProblem = "only a package has a private root directory"
+	}
+	p.privateRoot = rootProblem == ""
+	if p.privateRoot {
+		p.readSocket = policy.socketInReadPath()
+	}
+
+	p.sharesMemory = newExclusion(policy.Write).covers(sharedMemory)
+	if !p.sharesMemory {
+		p.sharedMemoryProblem = rootProblem
+	}
+
+	// The private root hides the machine's sockets with a path, and the network namespace hides the abstract ones.
+	if p.abi >= abiUnixSockets {
+		return
+	}
+	p.unixSocketProblem = cmp.Or(rootProblem, networkProblem)
+	if p.unixSocketProblem == "" && p.readSocket != "" {
+		p.unixSocketProblem = "sandbox.read includes the socket " + p.readSocket
+	}
 }
 
 // weaken records a gap in the network restrictions of Strict.

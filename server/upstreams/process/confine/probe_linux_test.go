@@ -81,6 +81,10 @@ func try(operation, a, b string) error {
 		err = echo(a)
 	case "listen":
 		err = withSocket(0, func(fd int) error { return unix.Listen(fd, 1) })
+	case "serve":
+		err = serve(a, b)
+	case "unmount":
+		err = unix.Unmount(a, unix.MNT_DETACH)
 	case "mptcp":
 		err = withSocket(unix.IPPROTO_MPTCP, func(fd int) error { return unix.Connect(fd, sockaddr(a)) })
 	case "fastopen":
@@ -102,6 +106,20 @@ func try(operation, a, b string) error {
 		panic("unknown operation " + operation)
 	}
 	return err
+}
+
+// serve listens on an address, and connects to it.
+func serve(network, address string) error {
+	listener, err := net.Listen(network, address)
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	conn, err := net.Dial(network, listener.Addr().String())
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }
 
 func withSocket(protocol int, use func(fd int) error) error {

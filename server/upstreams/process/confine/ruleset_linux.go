@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 
 	"github.com/landlock-lsm/go-landlock/landlock"
 	ll "github.com/landlock-lsm/go-landlock/landlock/syscall"
@@ -56,7 +55,7 @@ func newRuleset(plan *Plan, proxyPort int) (*ruleset, error) {
 	if strict && plan.abi >= abiIoctl {
 		c.HandledAccessFS |= ll.AccessFSIoctlDev
 	}
-	if strict && plan.abi >= abiUnixSockets { // on older kernels, the seccomp filter denies these sockets
+	if strict && plan.abi >= abiUnixSockets { // on older kernels, a private root hides these sockets, or the seccomp filter denies them
 		c.HandledAccessFS |= ll.AccessFSResolveUnix
 		c.Scoped |= ll.ScopeAbstractUnixSocket
 	}
@@ -79,8 +78,16 @@ func newRuleset(plan *Plan, proxyPort int) (*ruleset, error) {
 	return &ruleset{file: os.NewFile(uintptr(fd), "landlock ruleset"), handled: uint64(c.HandledAccessFS), readable: make(map[inode]bool)}, nil
 }
 
-// grantPolicy adds the rules that allow cmd to run in s under p.
-func (r *ruleset) grantPolicy(s *Sandbox, cmd *exec.Cmd, p *Policy) error {
+// A grant allows rights on paths and everything below them, except for an exclusion.
+type grant struct {
+	paths  []string // clean
+	rights uint64
+	except *exclusion
+}
+
+// grantsOf returns the grants that allow cmd to run in s under p. The Landlock rules and the private root both
+// follow from them.
+func grantsOf(s *Sandbox, cmd *exec.Cmd, p *Policy) []grant {
 	var readable, writable []string
 	secrets := p.Protected.Secret
 	if s.Plan.Level == Strict {
@@ -96,29 +103,31 @@ func (r *ruleset) grantPolicy(s *Sandbox, cmd *exec.Cmd, p *Policy) error {
 	if p.Private != nil {
 		private = append(private, p.Private.Home)
 	}
-	for _, g := range []struct {
-		paths  []string
-		rights uint64
-		except *exclusion
-	}{
+	private = resolveAll(private)
+	installed := []string{p.Installation.Support, p.Installation.Links}
+	if p.Installation.Writable {
+		private = append(private, p.Installation.Dir)
+	} else {
+		installed = append(installed, p.Installation.Dir)
+	}
+	installed = slices.DeleteFunc(installed, func(dir string) bool { return dir == "" })
+	return []grant{
 		{readable, readRights, newExclusion(secrets)},
 		{writable, writeRights, newExclusion(secrets, p.Protected.modifiable())},
-		{resolveAll(private), readRights | writeRights, newExclusion()},
-	} {
+		{private, readRights | writeRights, newExclusion()},
+		{installed, readRights, newExclusion()},
+	}
+}
+
+// grantAll adds the rules for grants.
+func (r *ruleset) grantAll(grants []grant) error {
+	for _, g := range grants {
 		inodes := inodesOf(g.except)
 		for _, path := range g.paths {
-			if err := r.grant(filepath.Clean(path), g.rights, g.except, inodes); err != nil {
+			if err := r.grant(path, g.rights, g.except, inodes); err != nil {
 				return err
 			}
 		}
-	}
-	if in := p.Installation; in.Writable {
-		r.add(in.Dir, readRights|writeRights, nil)
-	} else if in.Dir != "" {
-		r.add(in.Dir, readRights, nil)
-	}
-	if p.Installation.Support != "" {
-		r.add(p.Installation.Support, readRights, nil)
 	}
 	return nil
 }
@@ -219,16 +228,11 @@ func (r *ruleset) grant(path string, rights uint64, except *exclusion, inodes ma
 // add adds a rule for path, unless its inode is in skip. It ignores errors, which leave the path
 // denied. A rule for a symbolic link has no effect; the target has a separate rule if it is allowed.
 func (r *ruleset) add(path string, rights uint64, skip map[inode]bool) {
-	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0)
+	fd, err := openExact(path)
 	if err != nil {
 		return
 	}
 	defer unix.Close(fd)
-	// Another program may have replaced a directory in path with a link. openat2 could rule that
-	// out, but systemd's RestrictSUIDSGID disables it.
-	if opened, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd)); err != nil || opened != path {
-		return
-	}
 	id, isDir, err := statInode(fd, "")
 	if !isDir {
 		rights &= fileRights

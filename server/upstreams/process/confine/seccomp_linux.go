@@ -53,6 +53,7 @@ func syscallRules(plan *Plan) []syscallRule {
 		deny(unix.SYS_CLONE, hasFlag(0, unix.CLONE_NEWUSER)),
 		deny(unix.SYS_UNSHARE, hasFlag(0, unix.CLONE_NEWUSER)),
 		deny(unix.SYS_SETNS),
+		deny(unix.SYS_MOUNT), deny(unix.SYS_UMOUNT2), deny(unix.SYS_PIVOT_ROOT), deny(unix.SYS_MOUNT_SETATTR), // the launcher's
 		deny(unix.SYS_ADD_KEY), deny(unix.SYS_REQUEST_KEY), deny(unix.SYS_KEYCTL), // a user's processes share key rings
 		deny(unix.SYS_BPF), deny(unix.SYS_PERF_EVENT_OPEN), deny(unix.SYS_USERFAULTFD),
 	)
@@ -79,7 +80,7 @@ func socketRules(plan *Plan) []syscallRule {
 		allow(unix.SYS_SOCKETPAIR, equals(0, unix.AF_UNIX), socketType(unix.SOCK_STREAM)),
 		allow(unix.SYS_SOCKETPAIR, equals(0, unix.AF_UNIX), socketType(unix.SOCK_SEQPACKET)),
 	}
-	if plan.abi >= abiUnixSockets { // otherwise, these could reach any socket, such as Docker's
+	if plan.unixSocketProblem == "" { // otherwise, these could reach any socket, such as Docker's
 		rules = append(rules, allow(unix.SYS_SOCKET, equals(0, unix.AF_UNIX)), allow(unix.SYS_SOCKETPAIR, equals(0, unix.AF_UNIX)))
 	}
 	allowIP := func(kind, protocol uint32) {

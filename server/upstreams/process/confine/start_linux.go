@@ -43,11 +43,18 @@ func (s *Sandbox) launch(cmd *exec.Cmd, p *Policy) (err error) {
 		sharedPort = s.Proxy.Addr().(*net.TCPAddr).Port
 		cmd.Env = withProxy(cmd.Env, sharedPort, p, &s.Plan)
 	}
+	grants := grantsOf(s, cmd, p)
+	if s.Plan.privateRoot {
+		root := newLayout(s, cmd, p, grants)
+		cmd.Env = append(cmd.Env, "TMPDIR="+root.temp)
+		q.Root = root.steps()
+		q.Dir = cmd.Dir
+	}
 	q.Env = cmd.Environ()
 	rules, err := newRuleset(&s.Plan, sharedPort)
 	if err == nil {
 		defer rules.file.Close()
-		err = rules.grantPolicy(s, cmd, p)
+		err = rules.grantAll(grants)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot build the sandbox: %w", err)
@@ -79,7 +86,7 @@ func runLauncher(cmd *exec.Cmd, spawn func(*exec.Cmd) error, q *request, ruleset
 	ours.Close()
 	if err == nil {
 		defer control.Close()
-		err = startLauncher(cmd, spawn, q.Listen, theirs, ruleset)
+		err = startLauncher(cmd, spawn, q, theirs, ruleset)
 	}
 	theirs.Close()
 	if err != nil {
@@ -103,7 +110,7 @@ func runLauncher(cmd *exec.Cmd, spawn func(*exec.Cmd) error, q *request, ruleset
 }
 
 // startLauncher starts this binary in place of cmd's program.
-func startLauncher(cmd *exec.Cmd, spawn func(*exec.Cmd) error, namespace bool, files ...*os.File) error {
+func startLauncher(cmd *exec.Cmd, spawn func(*exec.Cmd) error, q *request, files ...*os.File) error {
 	program := cmd.Path
 	defer func() { cmd.Path = program }() // for the caller's error messages
 
@@ -113,11 +120,19 @@ func startLauncher(cmd *exec.Cmd, spawn func(*exec.Cmd) error, namespace bool, f
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = new(syscall.SysProcAttr)
 	}
-	if attr := cmd.SysProcAttr; namespace {
-		attr.Cloneflags = unix.CLONE_NEWUSER | unix.CLONE_NEWNET
+	attr := cmd.SysProcAttr
+	if q.Listen {
+		attr.Cloneflags |= unix.CLONE_NEWNET
+		attr.AmbientCaps = append(attr.AmbientCaps, unix.CAP_NET_ADMIN) // to enable the loopback interface
+	}
+	if len(q.Root) > 0 {
+		attr.Cloneflags |= unix.CLONE_NEWNS
+		attr.AmbientCaps = append(attr.AmbientCaps, unix.CAP_SYS_ADMIN) // to mount
+	}
+	if attr.Cloneflags != 0 {
+		attr.Cloneflags |= unix.CLONE_NEWUSER
 		attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: os.Geteuid(), HostID: os.Geteuid(), Size: 1}}
 		attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: os.Getegid(), HostID: os.Getegid(), Size: 1}}
-		attr.AmbientCaps = []uintptr{unix.CAP_NET_ADMIN} // to enable the loopback interface
 	}
 	return spawn(cmd)
 }
@@ -143,28 +158,39 @@ func receiveListener(control *net.UnixConn) (net.Listener, error) {
 	return net.FileListener(file)
 }
 
-// detect runs the launcher without a program, first in a network namespace.
+// detect runs the launcher without a program, with fewer namespaces after each failure.
 func detect() Support {
-	abi, inNamespace := probe(true)
-	if inNamespace == nil {
+	root := []rootEntry{{Kind: boundEntry, Path: "/proc", Source: "/proc", ReadOnly: true}}
+	abi, err := probe(request{Listen: true, Root: root, Dir: "/"})
+	if err == nil {
 		return Support{ABI: abi}
 	}
-	if errno, ok := errors.AsType[syscall.Errno](inNamespace); ok {
-		inNamespace = errno
+	rootProblem := "this process cannot create mount namespaces: " + probeCause(err)
+	abi, err = probe(request{Listen: true})
+	if err == nil {
+		return Support{ABI: abi, RootProblem: rootProblem}
 	}
-	s := Support{NamespaceProblem: fmt.Sprintf("this process cannot create network namespaces: %v", inNamespace)}
-	abi, err := probe(false)
-	if err != nil {
-		s.Problem, s.NamespaceProblem = err.Error(), err.Error()
-	} else {
-		s.ABI = abi
+	namespaceProblem := "this process cannot create network namespaces: " + probeCause(err)
+	abi, err = probe(request{})
+	if err == nil {
+		return Support{ABI: abi, NamespaceProblem: namespaceProblem}
 	}
-	return s
+	return Support{Problem: err.Error(), NamespaceProblem: err.Error()}
 }
 
-func probe(namespace bool) (abi int, err error) {
+// probeCause returns the text of err without the launcher's path.
+func probeCause(err error) string {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno.Error()
+	}
+	return err.Error()
+}
+
+func probe(q request) (abi int, err error) {
+	q.Probe = true
+	q.Filter = compile(nil)
 	cmd := &exec.Cmd{Dir: "/"}
-	proxy, result, err := runLauncher(cmd, (*exec.Cmd).Start, &request{Probe: true, Listen: namespace, Filter: compile(nil)}, nil)
+	proxy, result, err := runLauncher(cmd, (*exec.Cmd).Start, &q, nil)
 	if proxy != nil {
 		proxy.Close()
 	}
