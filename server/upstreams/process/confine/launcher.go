@@ -57,7 +57,7 @@ type Sandbox struct {
 	Plan Plan
 
 	// Proxy accepts the connections that the program makes to its HTTP proxy. It is nil unless the
-	// policy's network is Proxied or Observed, or a package has a network namespace. The caller must serve it.
+	// policy's network is Proxied or Observed. The caller must serve it.
 	Proxy net.Listener
 
 	home, temp string // private directories; "" if the program uses the node's

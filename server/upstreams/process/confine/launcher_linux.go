@@ -6,7 +6,6 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"syscall"
 	"unsafe"
@@ -32,8 +31,9 @@ const namespaceProxyPort = 43128
 // proxy's listener if Listen is set. It then executes the program, which closes the socket, or sends
 // a report. Both sides are the same binary, so the protocol has no version.
 type request struct {
-	Probe  bool // restrict the launcher and report, instead of executing a program
-	Listen bool // the launcher is in a new network namespace
+	Probe   bool // restrict the launcher and report, instead of executing a program
+	Network bool // the launcher is in a new network namespace
+	Listen  bool // with Network, the launcher opens the proxy's port
 
 	Root []rootEntry // if not empty, the launcher is in a new mount namespace
 	Dir  string      // the working directory in Root
@@ -96,35 +96,40 @@ func isSocket(fd int) bool {
 // respond sends the first byte of the response.
 func respond(q *request) (err error) {
 	var rights []byte
-	if q.Listen {
-		var listener int
-		if listener, err = listenInNamespace(); err != nil {
-			err = fmt.Errorf("cannot set up the network namespace: %w", err)
-		} else {
-			rights = unix.UnixRights(listener)
-		}
+	if q.Network {
+		rights, err = setUpNetwork(q.Listen)
+	}
+	if err != nil {
+		err = fmt.Errorf("cannot set up the network namespace: %w", err)
 	}
 	return errors.Join(err, unix.Sendmsg(controlFD, []byte{0}, rights, nil, 0))
 }
 
-// listenInNamespace enables the loopback interface and returns a listening socket for the proxy.
-func listenInNamespace() (int, error) {
+// setUpNetwork enables the loopback interface. If listen is set, it returns a control message with a listening
+// socket for the proxy.
+func setUpNetwork(listen bool) (rights []byte, err error) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	loopback, err := unix.NewIfreq("lo")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	loopback.SetUint16(unix.IFF_UP | unix.IFF_LOOPBACK | unix.IFF_RUNNING)
 	if err := unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, loopback); err != nil {
-		return 0, err
+		return nil, err
 	}
-	if err := unix.Bind(fd, &unix.SockaddrInet4{Port: namespaceProxyPort, Addr: [4]byte(net.IPv4(127, 0, 0, 1).To4())}); err != nil {
-		return 0, err
+	if !listen {
+		return nil, nil
 	}
-	return fd, unix.Listen(fd, unix.SOMAXCONN)
+	if err := unix.Bind(fd, &unix.SockaddrInet4{Port: namespaceProxyPort, Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+		return nil, err
+	}
+	if err := unix.Listen(fd, unix.SOMAXCONN); err != nil {
+		return nil, err
+	}
+	return unix.UnixRights(fd), nil
 }
 
 // probeRuleset returns the usable Landlock ABI version, and a ruleset with one rule.

@@ -45,6 +45,9 @@ func TestAPackageListensWithoutReachingTheMachine(t *testing.T) {
 			p.expect(true, "serve", "tcp", "127.0.0.1:0")
 			p.expect(true, "serve", "unix", p.do("getenv", "TMPDIR")+"/socket")
 			p.expect(true, "serve", "unix", "@own")
+			if hasProxy := p.do("getenv", "HTTP_PROXY") != ""; hasProxy != (network == Proxied) {
+				t.Errorf("with network %d, the package has a proxy: %t", network, hasProxy)
+			}
 			if problems := p.Plan.listenProblem + p.Plan.unixSocketProblem + p.Plan.sharedMemoryProblem; problems != "" {
 				t.Errorf("the plan reports: %s", problems)
 			}
@@ -208,7 +211,6 @@ func TestChromiumRunsInAPackage(t *testing.T) {
 		s, err := l.Start(cmd, new(tr.runner(NoNetwork)))
 		must(t, err)
 		defer s.Close()
-		s.Proxy.Close()
 		err = cmd.Wait()
 		if !strings.Contains(page.String(), "42") {
 			t.Errorf("Chromium ended with %v and printed %q:\n%s", err, &page, &log)

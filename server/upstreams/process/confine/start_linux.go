@@ -28,13 +28,14 @@ const shieldCapabilities = 1<<unix.CAP_CHOWN | 1<<unix.CAP_DAC_OVERRIDE | 1<<uni
 
 // launch starts cmd through the launcher.
 func (s *Sandbox) launch(cmd *exec.Cmd, p *Policy) (err error) {
-	q := &request{Listen: s.Plan.namespace, Path: cmd.Path, Args: cmd.Args, Filter: compile(syscallRules(&s.Plan))}
+	q := &request{Network: s.Plan.namespace, Path: cmd.Path, Args: cmd.Args, Filter: compile(syscallRules(&s.Plan))}
 	if s.Plan.Level == Shield {
 		q.Capabilities = shieldCapabilities
 	}
 	sharedPort := 0 // the proxy's port in the node's network namespace
 	switch {
-	case s.Plan.namespace:
+	case s.Plan.namespace && s.Plan.proxied():
+		q.Listen = true
 		cmd.Env = withProxy(cmd.Env, namespaceProxyPort, p, &s.Plan)
 	case s.Plan.proxied():
 		if s.Proxy, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
@@ -121,7 +122,7 @@ func startLauncher(cmd *exec.Cmd, spawn func(*exec.Cmd) error, q *request, files
 		cmd.SysProcAttr = new(syscall.SysProcAttr)
 	}
 	attr := cmd.SysProcAttr
-	if q.Listen {
+	if q.Network {
 		attr.Cloneflags |= unix.CLONE_NEWNET
 		attr.AmbientCaps = append(attr.AmbientCaps, unix.CAP_NET_ADMIN) // to enable the loopback interface
 	}
@@ -161,12 +162,12 @@ func receiveListener(control *net.UnixConn) (net.Listener, error) {
 // detect runs the launcher without a program, with fewer namespaces after each failure.
 func detect() Support {
 	root := []rootEntry{{Kind: boundEntry, Path: "/proc", Source: "/proc", ReadOnly: true}}
-	abi, err := probe(request{Listen: true, Root: root, Dir: "/"})
+	abi, err := probe(request{Network: true, Listen: true, Root: root, Dir: "/"})
 	if err == nil {
 		return Support{ABI: abi}
 	}
 	rootProblem := "this process cannot create mount namespaces: " + probeCause(err)
-	abi, err = probe(request{Listen: true})
+	abi, err = probe(request{Network: true, Listen: true})
 	if err == nil {
 		return Support{ABI: abi, RootProblem: rootProblem}
 	}
