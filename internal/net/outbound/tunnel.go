@@ -10,7 +10,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/net/netdial"
@@ -33,6 +35,23 @@ func (g Guard) Dial(ctx context.Context, destination string) (net.Conn, error) {
 		return g.DialFunc(dialTimeout)(ctx, "tcp", destination)
 	}
 	return dialTunnel(ctx, via, destination)
+}
+
+// Lookup returns the addresses of host that g permits, IPv4 first. If it permits none, the error says why.
+func (g Guard) Lookup(ctx context.Context, host string) (permitted []netip.Addr, err error) {
+	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	for _, address := range addresses {
+		if refused := g.Permit(address); refused != nil {
+			err = refused
+			continue
+		}
+		permitted = append(permitted, address.Unmap())
+	}
+	if len(permitted) == 0 {
+		return nil, err
+	}
+	slices.SortStableFunc(permitted, func(a, b netip.Addr) int { return cmp.Compare(a.BitLen(), b.BitLen()) })
+	return permitted, nil
 }
 
 // dialTunnel connects to destination through an HTTP proxy.

@@ -2,8 +2,11 @@ package process
 
 import (
 	"bytes"
+	"fmt"
+	"io"
 	"os"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -58,6 +61,27 @@ func stat(pid string) [][]byte {
 		return nil
 	}
 	return fields
+}
+
+// listensOn reports whether any process listens on a TCP port in the network namespace of pid.
+func listensOn(pid int, port uint16) bool {
+	// A row has the local address, the remote address and the state, in hex.
+	listener := fmt.Appendf(nil, ":%04X %s:0000 0A ", port, strings.Repeat("0", 8))
+	listener6 := fmt.Appendf(nil, ":%04X %s:0000 0A ", port, strings.Repeat("0", 32))
+	dir := "/proc/" + strconv.Itoa(pid) + "/net/"
+	return tableHas(dir+"tcp", listener) || tableHas(dir+"tcp6", listener6)
+}
+
+// tableHas reports whether the start of a table of sockets contains text. The kernel lists the listeners first.
+func tableHas(path string, text []byte) bool {
+	const maxBytes = 256 << 10
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	rows, _ := io.ReadAll(io.LimitReader(f, maxBytes)) // on error, the proxy decides
+	return bytes.Contains(rows, text)
 }
 
 // isStopped reports whether every thread of a process has stopped or exited.

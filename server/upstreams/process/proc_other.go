@@ -17,3 +17,4 @@ func tasksOfMachine() int64           { return 0 }
 func machineTaskLimit() int64         { return 0 }
 func userTaskLimit() int64            { return 0 }
 func isStopped(int) bool              { return false }
+func listensOn(int, uint16) bool      { return false }

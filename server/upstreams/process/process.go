@@ -126,6 +126,9 @@ func (p *Process) Err() error { return p.err }
 // Succeeded reports whether the process exited with status 0. It is valid after Done is closed.
 func (p *Process) Succeeded() bool { return p.simulated == nil && p.cmd.ProcessState.Success() }
 
+// Exited reports whether the process ended by itself, and not by a signal. It is valid after Done is closed.
+func (p *Process) Exited() bool { return p.simulated == nil && p.cmd.ProcessState.Exited() }
+
 // CloseInput makes the child read the end of its stdin.
 func (p *Process) CloseInput() { _ = p.in.Close() }
 

@@ -56,6 +56,8 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 	for _, warning := range c.SandboxWarnings(p.runner.launcher) {
 		p.log.Say("mcpraft: " + warning)
 	}
+	hosts, _ := egress.ParseHosts(c.Hosts) // validated by prepare
+	c.Sandbox.LoopbackHosts = hosts.HasLoopback()
 	p.volumesChanged = p.runner.checks.watchVolumes(c)
 	sandbox, err := p.runner.launcher.Start(p.cmd, &c.Sandbox)
 	if _, ok := err.(*fs.PathError); ok { //nolint:errorlint // errors that wrap one are already explained
@@ -81,23 +83,7 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 	if sandbox.Proxy == nil {
 		return sandbox.Close, nil
 	}
-	hosts, _ := egress.ParseHosts(c.Hosts) // validated by prepare
-	p.proxy = egress.New(egress.Config{
-		Hosts:   hosts,
-		Observe: c.Sandbox.Network == confine.Observed,
-		Dial: func(ctx context.Context, destination string) (net.Conn, error) {
-			return outbound.Guard{
-				AllowPrivate: p.runner.c.AllowPrivate || slices.Contains(c.Registries, destination), Private: p.runner.c.Private,
-				DenyLocal: c.Sandbox.Network == confine.Proxied && !hosts.Names(destination),
-			}.Dial(ctx, destination)
-		},
-		Report: func(e egress.Event) {
-			p.log.Say("mcpraft: " + describeConnections(e))
-			if c.OnConnections != nil {
-				c.OnConnections(e)
-			}
-		},
-	})
+	p.proxy = p.newProxy(c, hosts)
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
 	serving.Go(func() { p.proxy.Serve(ctx, sandbox.Proxy) })
@@ -106,6 +92,31 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 		serving.Wait()
 		sandbox.Close()
 	}, nil
+}
+
+func (p *Process) newProxy(c *Command, hosts egress.Hosts) *egress.Proxy {
+	guard := outbound.Guard{AllowPrivate: p.runner.c.AllowPrivate, Private: p.runner.c.Private}
+	return egress.New(egress.Config{
+		Hosts:   hosts,
+		Observe: c.Sandbox.Network == confine.Observed,
+		Dial: func(ctx context.Context, destination string) (net.Conn, error) {
+			guard := guard
+			guard.AllowPrivate = guard.AllowPrivate || slices.Contains(c.Registries, destination)
+			guard.DenyLocal = c.Sandbox.Network == confine.Proxied && !hosts.Names(destination)
+			return guard.Dial(ctx, destination)
+		},
+		Lookup: guard.Lookup,
+		Direct: func(port uint16, loopback bool) bool {
+			isOwn := loopback && p.plan.HasOwnLoopback() && listensOn(p.PID(), port)
+			return isOwn || slices.Contains(c.Sandbox.Ports, port)
+		},
+		Report: func(e egress.Event) {
+			p.log.Say("mcpraft: " + describeConnections(e))
+			if c.OnConnections != nil {
+				c.OnConnections(e)
+			}
+		},
+	})
 }
 
 func describeConnections(e egress.Event) string {

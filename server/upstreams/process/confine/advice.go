@@ -18,6 +18,9 @@ var (
 	networkDenial = regexp.MustCompile(`(?i)EAI_AGAIN|name resolution|UnknownHost|SocketException|socket\.py|(connect|listen) E[A-Z]|dial (tcp|udp)|tcp open`)
 )
 
+// HasOwnLoopback reports whether the loopback interface of the program is not the node's.
+func (p *Plan) HasOwnLoopback() bool { return p.namespace }
+
 // Advice names the setting that would allow what a program's last lines of output report as denied.
 // It returns "" if they report no denial. The result contains nothing from the output.
 func (p *Plan) Advice(output string) string {

@@ -50,10 +50,11 @@ type Policy struct {
 	Private *PrivateDirs // if not nil, it replaces Home
 
 	// The remaining fields apply only to Strict.
-	Read, Write []string // files and directories; Write implies Read
-	Network     Network
-	Ports       []uint16 // TCP ports that the program can reach on any host, along with DNS
-	Home        string   // name of the home directory, which persists; "" means a temporary one
+	Read, Write   []string // files and directories; Write implies Read
+	Network       Network
+	Ports         []uint16 // TCP ports that the program can reach on any host, along with DNS
+	LoopbackHosts bool     // the proxy allows a port on the node's loopback interface
+	Home          string   // name of the home directory, which persists; "" means a temporary one
 }
 
 // Protected lists the paths that no policy can grant. They need not exist.

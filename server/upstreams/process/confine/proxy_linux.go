@@ -8,6 +8,8 @@ import (
 	"strings"
 )
 
+const loopbackHosts = "localhost,127.0.0.1,::1"
+
 // withProxy returns env with the variables that send all HTTP clients to the proxy.
 func withProxy(env []string, port int, p *Policy, plan *Plan) []string {
 	env = slices.DeleteFunc(env, func(variable string) bool {
@@ -21,5 +23,11 @@ func withProxy(env []string, port int, p *Policy, plan *Plan) []string {
 		env = withJavaProperty(env, scheme+".proxyHost", "127.0.0.1")
 		env = withJavaProperty(env, scheme+".proxyPort", strconv.Itoa(port))
 	}
-	return append(env, "NODE_USE_ENV_PROXY=1")
+	if p.Installation.Support != "" {
+		env = append(env, "MCPRAFT_PROXY_PORT="+strconv.Itoa(port))
+	}
+	if p.Untrusted && plan.namespace && !p.LoopbackHosts { // a server can call the ports that it listens on
+		env = append(env, "NO_PROXY="+loopbackHosts, "no_proxy="+loopbackHosts)
+	}
+	return slices.Insert(env, 0, "NODE_USE_ENV_PROXY=1") // a later entry takes precedence
 }

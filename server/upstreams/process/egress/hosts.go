@@ -46,6 +46,22 @@ func (h Hosts) allows(destination string) bool {
 	return h.all && strings.HasSuffix(destination, ":443") || h.Names(destination)
 }
 
+// allowsAnyPort reports whether a normalized host matches a pattern for some port.
+func (h Hosts) allowsAnyPort(host string) bool {
+	return h.all || slices.ContainsFunc(h.patterns, func(pattern string) bool {
+		port := pattern[strings.LastIndex(pattern, ":")+1:]
+		return h.Names(net.JoinHostPort(host, port))
+	})
+}
+
+// HasLoopback reports whether a pattern names the loopback interface of the node.
+func (h Hosts) HasLoopback() bool {
+	return slices.ContainsFunc(h.patterns, func(pattern string) bool {
+		host, _, _ := net.SplitHostPort(pattern) // it is normalized
+		return isLoopback(host)
+	})
+}
+
 // Names reports whether a normalized destination matches a pattern other than *.
 func (h Hosts) Names(destination string) bool {
 	return slices.ContainsFunc(h.patterns, func(pattern string) bool {

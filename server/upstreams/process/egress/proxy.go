@@ -3,8 +3,11 @@
 //	proxy := egress.New(egress.Config{Hosts: hosts, Dial: dial, Report: report})
 //	proxy.Serve(ctx, listener) // until ctx is done
 //
-// The proxy supports CONNECT tunnels and plain HTTP requests. It does not intercept TLS. It checks a
-// name before resolving it, so a denied name causes no DNS query.
+// The proxy supports CONNECT tunnels, and requests with an absolute URL, which some clients send for
+// HTTPS too. It does not intercept TLS. It checks a name before resolving it, so a denied name causes
+// no DNS query.
+//
+// A loader inside the program can send any other connection through the proxy; see [Proxy.route].
 //
 // The program is not trusted, so all of its effects on the node are bounded: its connections, the
 // rate of its requests, the destinations that are remembered, and the rate of reports.
@@ -19,6 +22,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -46,6 +50,12 @@ type Config struct {
 	// address is denied.
 	Dial func(ctx context.Context, destination string) (net.Conn, error)
 
+	// Lookup returns the addresses of a host that Dial would connect to. If it is nil, loaders get no response.
+	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
+
+	// Direct reports whether the program reaches a port without the proxy. loopback is set if the host is its own.
+	Direct func(port uint16, loopback bool) bool
+
 	// Report is called for the first request that is denied or observed for each destination, and
 	// then with a count at most once a minute. It must not block.
 	Report func(Event)
@@ -56,6 +66,7 @@ type Proxy struct {
 	c       Config
 	pace    *rate.Limiter
 	history history
+	names   names
 }
 
 // New returns a Proxy.
@@ -88,11 +99,15 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) {
 			switch {
 			case p.pace.Wait(ctx) != nil:
 			case r.Method == http.MethodConnect:
-				p.tunnel(ctx, w, r.Host)
-			case r.URL.Scheme == "http" && r.URL.Host != "":
+				p.tunnel(ctx, w, r)
+			case r.URL.Host != "" && (r.URL.Scheme == "http" || r.URL.Scheme == "https"):
 				forward.ServeHTTP(w, r)
+			case r.URL.Path == routePath && p.c.Lookup != nil:
+				p.route(w, r)
+			case r.URL.Path == lookupPath && p.c.Lookup != nil:
+				p.lookup(w, r)
 			default:
-				http.Error(w, "this is the proxy of the mcpraft sandbox: use CONNECT or an absolute http:// URL", http.StatusBadRequest)
+				http.Error(w, "this is the proxy of the mcpraft sandbox: use CONNECT or an absolute URL", http.StatusBadRequest)
 			}
 		}),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
@@ -127,6 +142,14 @@ func (l *pacedListener) Accept() (net.Conn, error) {
 	return l.Listener.Accept()
 }
 
+const notListed = "it is not in sandbox.network"
+
+// A refusal is an error of Config.Dial or Config.Lookup for an address that is denied.
+type refusal interface {
+	error
+	Reason() string
+}
+
 // A deniedError is the reason why the proxy did not connect to a destination.
 type deniedError struct{ destination, reason string }
 
@@ -134,21 +157,28 @@ func (e *deniedError) Error() string {
 	return fmt.Sprintf("the mcpraft sandbox denied a connection to %s: %s", e.destination, e.reason)
 }
 
-// dial connects to destination if it is allowed.
-func (p *Proxy) dial(ctx context.Context, destination string) (net.Conn, error) {
+// check returns the canonical form of a destination, or records why it is denied.
+func (p *Proxy) check(destination string) (string, error) {
 	destination, ok := normalize(destination, "443")
 	if !ok {
-		return nil, p.deny("(invalid)", "it is not a valid host and port")
+		return "", p.deny("(invalid)", "it is not a valid host and port")
 	}
-	listed := p.c.Hosts.allows(destination)
-	if !listed && !p.c.Observe {
-		return nil, p.deny(destination, "it is not in sandbox.network")
+	if !p.allows(destination) {
+		return "", p.deny(destination, notListed)
+	}
+	return destination, nil
+}
+
+func (p *Proxy) allows(destination string) bool { return p.c.Observe || p.c.Hosts.allows(destination) }
+
+// dial connects to destination if it is allowed.
+func (p *Proxy) dial(ctx context.Context, destination string) (net.Conn, error) {
+	destination, err := p.check(destination)
+	if err != nil {
+		return nil, err
 	}
 	conn, err := p.c.Dial(ctx, destination)
-	if denied, ok := errors.AsType[interface {
-		error
-		Reason() string
-	}](err); ok {
+	if denied, ok := errors.AsType[refusal](err); ok {
 		return nil, p.deny(destination, denied.Reason())
 	}
 	if p.c.Observe {
@@ -170,9 +200,14 @@ func fail(w http.ResponseWriter, err error) {
 	http.Error(w, err.Error(), status)
 }
 
-// tunnel copies data between the client and destination until both have finished or ctx is done.
-func (p *Proxy) tunnel(ctx context.Context, w http.ResponseWriter, destination string) {
-	remote, err := p.dial(ctx, destination)
+// tunnel copies data between the client and its destination until both have finished or ctx is done.
+func (p *Proxy) tunnel(ctx context.Context, w http.ResponseWriter, r *http.Request) {
+	silent := r.Header.Get(silentHeader) != ""
+	remote, err := p.dial(ctx, r.Host)
+	if err != nil && silent {
+		reset(w)
+		return
+	}
 	if err != nil {
 		fail(w, err)
 		return
@@ -188,8 +223,10 @@ func (p *Proxy) tunnel(ctx context.Context, w http.ResponseWriter, destination s
 		remote.Close()
 	}
 	defer context.AfterFunc(ctx, abort)()
-	if _, err := io.WriteString(client, "HTTP/1.1 200 Connection established\r\n\r\n"); err != nil {
-		return
+	if !silent {
+		if _, err := io.WriteString(client, "HTTP/1.1 200 Connection established\r\n\r\n"); err != nil {
+			return
+		}
 	}
 	var upload sync.WaitGroup
 	upload.Go(func() {
@@ -201,4 +238,11 @@ func (p *Proxy) tunnel(ctx context.Context, w http.ResponseWriter, destination s
 	_, _ = io.Copy(client, remote) // the client sees any error as a closed connection
 	abort()
 	upload.Wait()
+}
+
+// reset closes the client's connection without a response.
+func reset(w http.ResponseWriter) {
+	if client, _, err := http.NewResponseController(w).Hijack(); err == nil {
+		client.Close()
+	}
 }
