@@ -35,7 +35,7 @@ var homes = []struct {
 	{"encoding/json/v2", nil, []string{"internal/text/strictjson"}},
 	{"encoding/json/jsontext", nil, []string{"internal/text/strictjson"}},
 	{"github.com/tailscale/hujson", nil, []string{"internal/clientfile", "internal/text/jsonc"}},
-	{"github.com/pelletier/go-toml", nil, []string{"internal/clientfile"}},
+	{"github.com/pelletier/go-toml", nil, []string{"internal/clientfile", "server/upstreams/packages"}},
 	{"github.com/thejerf/suture", nil, []string{"internal/supervise"}},
 	{"github.com/coder/websocket", nil, []string{"server/base/pipe"}},
 	{"github.com/redis/go-redis", nil, []string{"server/calls/cache"}},

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -23,7 +24,10 @@ import (
 const (
 	treeDir      = "tree"
 	markerFile   = "installed.json"
-	markerFormat = 1
+	markerFormat = 2
+
+	// uncheckedFormat is the format of an installation that can lack an optional dependency.
+	uncheckedFormat = 1
 )
 
 // A registry has the steps that differ between npm and PyPI.
@@ -34,8 +38,12 @@ type registry interface {
 	resolve(ctx context.Context, w *workspace, source *record.PackageSource) (version string, lock []byte, err error)
 	// install fills the workspace from lock, and returns the package's programs.
 	install(ctx context.Context, w *workspace, name record.PackageName, lock []byte) (map[string]program, error)
-	// launch sets the program, the loader and the PATH of c. If script is empty, it sets only the PATH.
-	launch(c *process.Command, in *installation, script string)
+	// isComplete reports whether tree has everything that a download of lock installs for r.
+	isComplete(tree fs.FS, r runtime, lock []byte) bool
+	// mirrors returns the variables for the registries that the launcher would use as the node's user.
+	mirrors(runner *process.Command) ([]string, error)
+	// launch sets the PATH of c, which runs p. For a script, it also sets the interpreter and the loader.
+	launch(c *process.Command, in *installation, p program)
 }
 
 var registries = map[string]registry{record.RegistryNPM: npm{}, record.RegistryPyPI: pypi{}}
@@ -45,13 +53,16 @@ type runtime struct {
 	Path    string `json:"runtime"`
 	Version string `json:"runtime_version"` // the part of its version on which native modules depend
 
-	manager string // the path of npm or uv
+	manager  string // the path of npm or uv
+	platform platform
 }
 
 // A program is an executable of a package.
 type program struct {
 	Path   string `json:"path"`             // relative to the tree
 	Script bool   `json:"script,omitempty"` // the runtime interprets it
+
+	Options []string `json:"options,omitempty"` // for the runtime, from the script's first line
 }
 
 // An installation is a package on this node's disk. It is immutable.
@@ -67,15 +78,40 @@ type installation struct {
 func (in *installation) tree() string { return filepath.Join(in.dir, treeDir) }
 
 func readInstallation(dir string) (*installation, error) {
-	in := &installation{dir: dir}
 	data, err := os.ReadFile(filepath.Join(dir, markerFile))
-	if err == nil {
-		err = json.Unmarshal(data, in)
+	if err != nil {
+		return nil, err
 	}
-	if _, invalid := record.ParsePackage(in.Package); err == nil && (in.Format != markerFormat || invalid != nil) {
-		err = errors.New("unknown format")
+	in := &installation{dir: dir}
+	if err := json.Unmarshal(data, in); err != nil {
+		return nil, err
 	}
+	if in.Format != markerFormat && in.Format != uncheckedFormat {
+		return nil, errors.New("unknown format")
+	}
+	_, err = record.ParsePackage(in.Package)
 	return in, err
+}
+
+// suits reports whether in is a complete installation of an encoded lock file for r.
+func (in *installation) suits(r runtime, lock []byte) bool {
+	if in.Path != r.Path || in.Version != r.Version {
+		return false
+	}
+	if in.Format != uncheckedFormat {
+		return true
+	}
+	file, err := decodeLock(lock)
+	if err != nil {
+		return false
+	}
+	tree, err := os.OpenRoot(in.tree())
+	if err != nil {
+		return false
+	}
+	defer tree.Close()
+	name, _ := record.ParsePackage(file.Package) // decodeLock has checked it
+	return registries[name.Registry].isComplete(tree.FS(), r, file.Data)
 }
 
 // program returns the program that bin names, or else the program that npx or uvx would run.
@@ -93,7 +129,7 @@ func (in *installation) program(bin string) (program, error) {
 		return program{}, fault.New(fault.Invalid, "%s has no program", in.Package).WithHint("check the name; the package may be a library")
 	}
 	first := in.Programs[names[0]]
-	if bin == "" && !slices.ContainsFunc(names, func(other string) bool { return in.Programs[other] != first }) {
+	if bin == "" && !slices.ContainsFunc(names, func(other string) bool { return in.Programs[other].Path != first.Path }) {
 		return first, nil
 	}
 	return program{}, fault.New(fault.Invalid, "cannot select the program of %s, which has: %.400s", in.Package, strings.Join(names, ", ")).
@@ -101,20 +137,18 @@ func (in *installation) program(bin string) (program, error) {
 }
 
 // command returns the command that starts p from in.
-func (in *installation) command(runner *process.Command, p *record.Package) (process.Command, error) {
+func (in *installation) command(runner *process.Command, p *record.Package, s support) (process.Command, error) {
 	selected, err := in.program(p.Bin)
 	if err != nil {
 		return process.Command{}, err
 	}
 	c := withoutDownloadSettings(runner)
-	c.Path, c.PersonalEnv = filepath.Join(in.tree(), selected.Path), p.PersonalEnv
+	c.Path = filepath.Join(in.tree(), selected.Path)
+	c.PersonalEnv = p.PersonalEnv
 	c.Sandbox.Installation = confine.Installation{Dir: in.tree(), Runtimes: []string{in.Path}}
 	c.Template = &process.Template{Args: p.Args, Env: p.Env}
-	script := ""
-	if selected.Script {
-		script = c.Path
-	}
-	registries[p.Source.Parsed().Registry].launch(&c, in, script)
+	s.addTo(&c)
+	registries[p.Source.Parsed().Registry].launch(&c, in, selected)
 	return c, nil
 }
 

@@ -39,6 +39,7 @@ type Installer struct {
 	commands Commands
 	log      *slog.Logger
 	wake     chan struct{} // capacity 1
+	support  supportFiles
 
 	mu         sync.Mutex
 	entries    map[string]*entry // by record.InstallationID
@@ -61,6 +62,7 @@ type entry struct {
 // NewInstaller returns an Installer for the installations below sandboxDir.
 func NewInstaller(sandboxDir string, starter *process.Runner, commands Commands, log *slog.Logger) *Installer {
 	i := &Installer{dir: filepath.Join(sandboxDir, "packages"), starter: starter, commands: commands, log: log, wake: make(chan struct{}, 1), entries: make(map[string]*entry)}
+	i.support.dir = filepath.Join(sandboxDir, "support")
 	dirs, _ := os.ReadDir(i.dir) // on error, the packages are installed again
 	for _, dir := range dirs {
 		e := i.entry(dir.Name())
@@ -100,11 +102,21 @@ func (i *Installer) Command(u *record.Upstream) (c process.Command, ok bool) {
 	}
 	i.mu.Unlock()
 	runner, err := i.runnerOf(u)
-	if err == nil && in != nil {
-		c, err = in.command(&runner, u.Package)
-		c.Sandbox.Home = fmt.Sprintf("%s.%s.%x", u.Command, u.Alias, uint64(u.Created)) // the upstreams of a runner share nothing
+	if err != nil || in == nil {
+		return c, false
 	}
-	return c, err == nil && in != nil
+	c, err = i.command(in, &runner, u.Package)
+	c.Sandbox.Home = fmt.Sprintf("%s.%s.%x", u.Command, u.Alias, uint64(u.Created)) // the upstreams of a runner share nothing
+	return c, err == nil
+}
+
+// command returns the command that starts p from in.
+func (i *Installer) command(in *installation, runner *process.Command, p *record.Package) (process.Command, error) {
+	s, err := i.support.of(runner)
+	if err != nil {
+		return process.Command{}, err
+	}
+	return in.command(runner, p, s)
 }
 
 // runnerOf returns the runner of u, or the reason why it does not run the package on this node.
@@ -139,8 +151,16 @@ func runtimeOf(ctx context.Context, runner *process.Command, source *record.Pack
 	return registries[source.Parsed().Registry].runtime(ctx, runner, file.Python)
 }
 
-// open returns a workspace in an empty dir.
-func (i *Installer) open(dir string, runner *process.Command, r runtime, p *progress) (*workspace, error) {
+// open returns a workspace for a package of reg in an empty dir.
+func (i *Installer) open(dir string, reg registry, runner *process.Command, r runtime, p *progress) (*workspace, error) {
+	s, err := i.support.refresh(runner)
+	if err != nil {
+		return nil, err
+	}
+	mirrors, err := reg.mirrors(runner)
+	if err != nil {
+		return nil, err
+	}
 	_ = confine.RemoveAll(dir)
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return nil, err
@@ -148,23 +168,28 @@ func (i *Installer) open(dir string, runner *process.Command, r runtime, p *prog
 	if err := os.Mkdir(dir, 0o700); err != nil { // fails if anything remains of an earlier attempt
 		return nil, err
 	}
-	dir, err := filepath.EvalSymlinks(dir)
+	dir, err = filepath.EvalSymlinks(dir)
 	if err != nil {
 		return nil, err
 	}
 	root, err := os.OpenRoot(dir)
-	return &workspace{Root: root, starter: i.starter, runner: runner, runtime: r, progress: p}, err
+	if err != nil {
+		return nil, err
+	}
+	withMirrors := *runner
+	withMirrors.Env = slices.Concat(mirrors, runner.Env)
+	return &workspace{Root: root, starter: i.starter, runner: &withMirrors, runtime: r, support: s, progress: p}, nil
 }
 
 // resolve returns the encoded lock file for source. No other call can have the same id.
 func (i *Installer) resolve(ctx context.Context, id string, runner *process.Command, r runtime, source *record.PackageSource, p *progress) ([]byte, error) {
 	defer confine.RemoveAll(i.path(id))
-	w, err := i.open(i.path(id), runner, r, p)
+	name := source.Parsed()
+	w, err := i.open(i.path(id), registries[name.Registry], runner, r, p)
 	if err != nil {
 		return nil, err
 	}
 	defer w.Close()
-	name := source.Parsed()
 	version, text, err := registries[name.Registry].resolve(ctx, w, source)
 	if err != nil {
 		return nil, err
@@ -194,23 +219,31 @@ func (i *Installer) install(ctx context.Context, id string, runner *process.Comm
 		return nil, context.Cause(ctx)
 	}
 	i.mu.Lock()
-	if in := e.installed; in != nil && (in.Path != r.Path || in.Version != r.Version) {
-		e.installed = nil
-	}
 	in := e.installed
 	i.mu.Unlock()
-	if in == nil {
+	if in == nil || !in.suits(r, lock) {
+		i.mu.Lock()
+		e.installed = nil
+		i.mu.Unlock()
 		var err error
-		if in, err = i.fill(ctx, id, runner, r, lock, p); err != nil {
+		in, err = i.fill(ctx, id, runner, r, lock, p)
+		if err != nil {
 			_ = confine.RemoveAll(i.path(id))
 			return nil, err
 		}
 		i.log.Info("installed a package", "package", in.Package, "dir", in.dir)
 	}
+	if _, err := i.support.refresh(runner); err != nil {
+		return nil, err
+	}
 	linkPrograms(runner, in)
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	e.installed, e.checked, e.problem, e.failures, e.needed = in, true, "", 0, time.Now()
+	e.installed = in
+	e.checked = true
+	e.problem = ""
+	e.failures = 0
+	e.needed = time.Now()
 	wait.Wake(i.wake)
 	return in, nil
 }
@@ -222,12 +255,12 @@ func (i *Installer) fill(ctx context.Context, id string, runner *process.Command
 		return nil, err
 	}
 	_ = confine.RemoveAll(i.path(id))
-	w, err := i.open(filepath.Join(i.path(id), treeDir), runner, r, p)
+	name, _ := record.ParsePackage(file.Package) // decodeLock has checked it
+	w, err := i.open(filepath.Join(i.path(id), treeDir), registries[name.Registry], runner, r, p)
 	if err != nil {
 		return nil, err
 	}
 	defer w.Close()
-	name, _ := record.ParsePackage(file.Package) // decodeLock has checked it
 	in := &installation{Format: markerFormat, Package: file.Package, runtime: r, dir: i.path(id)}
 	if in.Programs, err = registries[name.Registry].install(ctx, w, name, file.Data); err != nil {
 		return nil, err

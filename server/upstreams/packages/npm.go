@@ -6,8 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
+	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -15,23 +19,28 @@ import (
 )
 
 const (
-	npmLock    = "package-lock.json"
-	loaderFile = "mcpraft-loader.cjs"
+	npmLock = "package-lock.json"
+	npmLogs = "logs"
 )
 
-// nodeLoader moves the arguments from their variables; see process.Command.Loader.
-const nodeLoader = `for (let i = 0, name; (name = "` + process.ArgumentVariable + `" + i) in process.env; i++) {
-  process.argv.push(process.env[name]);
-  delete process.env[name];
-}
-`
+// describeNode prints the version of Node.js and its platform, as npm determines it.
+const describeNode = `process.report.excludeNetwork = true;
+const libc = process.report.getReport().header.glibcVersionRuntime ? "glibc" : "musl";
+[process.version, process.platform, process.arch, libc].join("\n")`
 
 var (
-	nodeScript = regexp.MustCompile(`^#![^\n]*\bnode\b`)
+	// nodeScript matches the first line of a script, and the options in it.
+	nodeScript = regexp.MustCompile(`^#![^\n]*\bnode\b((?: +-\S+)*)`)
+
+	// failedRequest matches a line of npm's log about a request that says nothing on whether a package exists.
+	failedRequest = regexp.MustCompile(`(?m) http fetch GET ((5\d\d|408|429) |\S+ attempt \d+ failed)`)
 
 	// npmOptions make a lock file valid for any registry. They disable Git, because npm runs the scripts of a
 	// repository during its download.
-	npmOptions = []string{"--ignore-scripts", "--git=/bin/false", "--omit-lockfile-registry-resolved", "--no-audit", "--no-fund", "--no-update-notifier", "--fetch-retry-mintimeout=1000", "--fetch-retry-maxtimeout=5000"}
+	npmOptions = []string{
+		"--ignore-scripts", "--git=/bin/false", "--omit-lockfile-registry-resolved", "--include=optional", "--no-audit", "--no-fund",
+		"--no-update-notifier", "--fetch-retry-mintimeout=1000", "--fetch-retry-maxtimeout=5000",
+	}
 )
 
 type npm struct{}
@@ -43,21 +52,16 @@ func (npm) runtime(ctx context.Context, runner *process.Command, _ string) (r ru
 	if r.manager, err = runner.Find("npm"); err != nil {
 		return r, err
 	}
-	lines, err := query(ctx, runner, r.Path, "--version")
-	if err == nil {
-		r.Version, _, _ = strings.Cut(lines[0], ".")
+	lines, err := query(ctx, runner, r.Path, "--print", describeNode)
+	if err != nil {
+		return r, err
 	}
-	return r, err
-}
-
-// npmLockFile holds the parts of package-lock.json that the node reads.
-type npmLockFile struct {
-	Packages map[string]struct {
-		Version      string            `json:"version"`
-		Dependencies map[string]string `json:"dependencies"`
-		Bin          map[string]string `json:"bin"`
-		HasScript    bool              `json:"hasInstallScript"`
-	} `json:"packages"`
+	if len(lines) != 4 {
+		return r, fmt.Errorf("%s is not Node.js", r.Path)
+	}
+	r.Version, _, _ = strings.Cut(lines[0], ".")
+	r.platform = platform{node: lines[0], os: lines[1], cpu: lines[2], libc: lines[3]}
+	return r, nil
 }
 
 func writeManifest(w *workspace, dependencies map[string]string) error {
@@ -65,57 +69,167 @@ func writeManifest(w *workspace, dependencies map[string]string) error {
 	return w.WriteFile("package.json", manifest, 0o600)
 }
 
-func (npm) resolve(ctx context.Context, w *workspace, source *record.PackageSource) (version string, lock []byte, err error) {
+func (npm) resolve(ctx context.Context, w *workspace, source *record.PackageSource) (version string, text []byte, err error) {
 	name := source.Parsed()
+	step := "resolving " + source.Name
 	if err := writeManifest(w, map[string]string{name.Name: cmp.Or(name.Version, "latest")}); err != nil {
 		return "", nil, err
 	}
-	if err := w.download(ctx, "resolving "+source.Name, append([]string{"install", "--package-lock-only", "--lockfile-version=3"}, npmOptions...)...); err != nil {
+	args := []string{"install", "--package-lock-only", "--lockfile-version=3", "--logs-dir=" + npmLogs}
+	if err := w.download(ctx, step, append(args, npmOptions...)...); err != nil {
 		return "", nil, err
 	}
-	var parsed npmLockFile
-	if lock, err = w.read(npmLock, maxLockText); err == nil {
-		err = json.Unmarshal(lock, &parsed)
+	text, err = w.read(npmLock, maxLockText)
+	if err != nil {
+		return "", nil, err
 	}
-	return parsed.Packages["node_modules/"+name.Name].Version, lock, err
+	lock, err := parseNPMLock(text)
+	if err != nil {
+		return "", nil, err
+	}
+	if lock.lacksOptional() && hadFailedRequest(w) {
+		return "", nil, registryError(fmt.Errorf("%s failed: the registry did not respond for an optional dependency", step))
+	}
+	version = lock.Packages["node_modules/"+name.Name].Version
+	text, err = editNPMLock(text, func(file map[string]any, entries map[string]map[string]any) {
+		file[cpuKey] = w.runtime.platform.cpu
+		entries[""]["dependencies"] = map[string]string{name.Name: version}
+	})
+	return version, text, err
 }
 
-func (npm) install(ctx context.Context, w *workspace, name record.PackageName, lock []byte) (map[string]program, error) {
-	var parsed npmLockFile
-	if err := json.Unmarshal(lock, &parsed); err != nil {
-		return nil, fmt.Errorf("cannot read the lock file: %w", err)
-	}
-	err := errors.Join(writeManifest(w, parsed.Packages[""].Dependencies), w.WriteFile(npmLock, lock, 0o600), w.WriteFile(loaderFile, []byte(nodeLoader), 0o600))
+// hadFailedRequest reads npm's log, because npm omits an optional dependency after any error, and then succeeds.
+func hadFailedRequest(w *workspace) bool {
+	logs, _ := fs.Glob(w.FS(), npmLogs+"/*.log") // the pattern is valid
+	return slices.ContainsFunc(logs, func(name string) bool {
+		text, err := w.read(name, maxLockText)
+		return err != nil || failedRequest.Match(text)
+	})
+}
+
+func (npm) install(ctx context.Context, w *workspace, name record.PackageName, text []byte) (map[string]program, error) {
+	text, err := withoutRanges(text)
 	if err != nil {
 		return nil, err
 	}
-	if err := w.download(ctx, "downloading "+name.String(), append([]string{"ci"}, npmOptions...)...); err != nil {
+	lock, err := parseNPMLock(text)
+	if err != nil {
 		return nil, err
 	}
-	for _, p := range parsed.Packages {
-		if !p.HasScript {
-			continue
-		}
-		c := withoutDownloadSettings(w.runner)
-		c.Env = append(c.Env, "npm_config_dangerously_allow_all_scripts=true") // later versions of npm need it; the sandbox is the boundary
-		if err := w.run(ctx, c, "running the install scripts of "+name.String(), []string{"rebuild", "--foreground-scripts", "--no-update-notifier"}); err != nil {
-			return nil, err
-		}
-		break
+	if err := lock.checkCPU(w.runtime.platform); err != nil {
+		return nil, err
 	}
-	programs, dir := make(map[string]program), "node_modules/"+name.Name
-	for bin, path := range parsed.Packages[dir].Bin {
-		if p, ok := w.program(filepath.Join(dir, path), nodeScript); ok {
-			p.Script = p.Script || strings.HasSuffix(path, "js")
-			programs[bin] = p
-		}
+	if err := errors.Join(writeManifest(w, lock.Packages[""].Dependencies), w.WriteFile(npmLock, text, 0o600)); err != nil {
+		return nil, err
 	}
-	return programs, nil
+	step := "downloading " + name.String()
+	if err := w.download(ctx, step, append([]string{"ci"}, npmOptions...)...); err != nil {
+		return nil, err
+	}
+	if missing := missingEntries(w.FS(), lock, w.runtime.platform); len(missing) > 0 {
+		return nil, registryError(fmt.Errorf("%s failed: the registry did not deliver the optional dependency %.200s", step, strings.Join(missing, ", ")))
+	}
+	if err := runScripts(ctx, w, name, lock); err != nil {
+		return nil, err
+	}
+	return npmPrograms(w, name, lock), nil
 }
 
-func (npm) launch(c *process.Command, in *installation, script string) {
-	c.Env = append(c.Env, "PATH="+filepath.Join(in.tree(), "node_modules/.bin")+":"+c.SearchPath())
-	if script != "" {
-		c.Path, c.Loader = in.Path, []string{"--require", filepath.Join(in.tree(), loaderFile), script}
+func (npm) isComplete(tree fs.FS, r runtime, text []byte) bool {
+	lock, err := parseNPMLock(text)
+	return err == nil && len(missingEntries(tree, lock, r.platform)) == 0
+}
+
+// missingEntries returns the optional packages for p that tree lacks. npm omits them if their download fails.
+func missingEntries(tree fs.FS, lock *npmLockFile, p platform) (missing []string) {
+	for _, dir := range lock.expected(p) {
+		e := lock.Packages[dir]
+		if e.Optional && !e.InBundle && !hasPackage(tree, dir) {
+			missing = append(missing, nameIn(dir)+"@"+e.Version)
+		}
 	}
+	return missing
+}
+
+func hasPackage(tree fs.FS, dir string) bool {
+	_, err := fs.Stat(tree, path.Join(dir, "package.json"))
+	return err == nil
+}
+
+// runScripts runs the install scripts. As npx does, it removes an optional dependency whose script fails.
+func runScripts(ctx context.Context, w *workspace, name record.PackageName, lock *npmLockFile) error {
+	var required []string
+	for _, dir := range slices.Sorted(maps.Keys(lock.Packages)) {
+		e := lock.Packages[dir]
+		if !e.HasScript || !hasPackage(w.FS(), dir) {
+			continue
+		}
+		if !e.Optional {
+			required = append(required, dir)
+			continue
+		}
+		err := rebuild(ctx, w, "running the install scripts of the optional dependency "+nameIn(dir), dir)
+		if _, failed := errors.AsType[*exitError](err); failed {
+			err = removeOptional(w, lock, dir)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(required) == 0 {
+		return nil
+	}
+	return rebuild(ctx, w, "running the install scripts of "+name.String(), required...)
+}
+
+// rebuild runs the scripts of the packages in dirs, without the secrets of a download.
+func rebuild(ctx context.Context, w *workspace, step string, dirs ...string) error {
+	c := withoutDownloadSettings(w.runner)
+	c.Env = append(c.Env, "npm_config_dangerously_allow_all_scripts=true") // later versions of npm need it; the sandbox is the boundary
+	args := []string{"rebuild", "--foreground-scripts", "--no-update-notifier"}
+	for _, dir := range dirs {
+		args = append(args, "./"+dir)
+	}
+	return w.run(ctx, c, step, args)
+}
+
+// removeOptional removes an optional package, and the packages that require it.
+func removeOptional(w *workspace, lock *npmLockFile, dir string) error {
+	omitted := map[string]bool{dir: true}
+	lock.addDependents(omitted)
+	for dir := range omitted {
+		if err := w.RemoveAll(dir); err != nil {
+			return fmt.Errorf("cannot remove an optional dependency whose script has failed: %w", err)
+		}
+	}
+	return nil
+}
+
+func npmPrograms(w *workspace, name record.PackageName, lock *npmLockFile) map[string]program {
+	programs := make(map[string]program)
+	dir := "node_modules/" + name.Name
+	for bin, file := range lock.Packages[dir].Bin {
+		p := program{Path: filepath.Join(dir, file), Script: strings.HasSuffix(file, "js")}
+		head, err := w.read(p.Path, scriptHead)
+		if err != nil {
+			continue
+		}
+		if match := nodeScript.FindSubmatch(head); match != nil {
+			p.Script = true
+			p.Options = strings.Fields(string(match[1]))
+		}
+		programs[bin] = p
+	}
+	return programs
+}
+
+func (npm) launch(c *process.Command, in *installation, p program) {
+	c.Env = append(c.Env, "PATH="+filepath.Join(in.tree(), "node_modules/.bin")+":"+c.SearchPath())
+	if !p.Script {
+		return
+	}
+	// Unlike the network loader, Node.js would send the requests for the server's own ports to the proxy too.
+	c.Env = append(c.Env, "NODE_USE_ENV_PROXY=0")
+	c.Loader = slices.Concat(p.Options, []string{"--require", filepath.Join(c.Sandbox.Installation.Support, argumentLoader), c.Path})
+	c.Path = in.Path
 }

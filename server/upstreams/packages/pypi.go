@@ -3,6 +3,8 @@ package packages
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,6 +21,9 @@ const (
 	pypiLock = "requirements.txt"
 	venvDir  = "venv"
 	linksDir = "path"
+
+	// machinePrefix starts the comment with the architecture for which a lock file was resolved.
+	machinePrefix = "# machine: "
 )
 
 // pythonLoader moves the arguments from their variables, and runs a script; see process.Command.Loader. The first
@@ -30,10 +35,15 @@ del sys.argv[0]
 while (name := "` + process.ArgumentVariable + `" + str(len(sys.argv) - 1)) in os.environ: sys.argv.append(os.environ.pop(name))
 runpy.run_path(sys.argv[0], run_name="__main__")`
 
+// describePython prints the path of Python, its architecture and its minor version.
+const describePython = `import os, sys
+print(os.path.realpath(sys.executable), os.uname().machine, "%d.%d" % sys.version_info[:2], sep="\n")`
+
 var (
-	pythonScript = regexp.MustCompile(`^#!([^\n]*python|/bin/sh\n'''exec')`) // the second form is for a long path
-	venvProgram  = regexp.MustCompile(`^(python|pydoc|(de)?activate)([\d._].*)?$`)
-	pinned       = regexp.MustCompile(`(?m)^([\w.-]+)==(\S+)`)
+	pythonScript  = regexp.MustCompile(`^#!([^\n]*python|/bin/sh\n'''exec')`) // the second form is for a long path
+	venvProgram   = regexp.MustCompile(`^(python|pydoc|(de)?activate)([\d._].*)?$`)
+	pinned        = regexp.MustCompile(`(?m)^([\w.-]+)(?:\[[^\]]*\])?==(\S+)`)
+	lockedMachine = regexp.MustCompile(`(?m)^` + machinePrefix + `(\w+)$`)
 
 	uvOptions    = []string{"--no-config", "--no-python-downloads", "--no-progress", "--color=never"}
 	nodePrograms = []string{"node", "nodejs", "npm", "npx"}
@@ -50,11 +60,18 @@ func (pypi) runtime(ctx context.Context, runner *process.Command, python string)
 		return r, fault.New(fault.Unsupported, "Python %s is not installed (%v)", cmp.Or(python, "3"), err).
 			WithHint("install it on the node, or lock the package for the node's Python with: mcpraft upstreams upgrade NAME")
 	}
-	lines, err = query(ctx, runner, lines[0], "-I", "-S", "-c", `import os, sys; print(os.path.realpath(sys.executable)); print("%d.%d" % sys.version_info[:2])`)
-	if err == nil {
-		r.Path, r.Version = lines[0], lines[len(lines)-1]
+	interpreter := lines[0]
+	lines, err = query(ctx, runner, interpreter, "-I", "-S", "-c", describePython)
+	if err != nil {
+		return r, err
 	}
-	return r, err
+	if len(lines) != 3 {
+		return r, fmt.Errorf("%s is not Python", interpreter)
+	}
+	r.Path = lines[0]
+	r.platform.cpu = lines[1]
+	r.Version = lines[2]
+	return r, nil
 }
 
 // uv runs uv as a download. Building a source distribution runs its code, which must receive no secret.
@@ -76,44 +93,84 @@ func (pypi) resolve(ctx context.Context, w *workspace, source *record.PackageSou
 	if err := w.WriteFile("requirements.in", []byte(strings.Join(append([]string{requirement}, source.With...), "\n")), 0o600); err != nil {
 		return "", nil, err
 	}
-	args := []string{"pip", "compile", "requirements.in", "--output-file", pypiLock, "--quiet", "--universal", "--generate-hashes", "--no-header", "--no-annotate", "--python", w.runtime.Path, "--python-version", w.runtime.Version}
+	// The markers and extras let a node of another architecture omit what it does not need, and notice what it lacks.
+	args := []string{
+		"pip", "compile", "requirements.in", "--output-file", pypiLock, "--python", w.runtime.Path, "--cache-dir", buildCache,
+		"--generate-hashes", "--no-strip-markers", "--no-strip-extras", "--no-header", "--no-annotate", "--quiet",
+	}
 	if source.Prerelease != "" {
 		args = append(args, "--prerelease", source.Prerelease)
 	}
-	if err := uv(ctx, w, "resolving "+source.Name+" for Python "+w.runtime.Version, args...); err != nil {
+	step := "resolving " + source.Name + " for Python " + w.runtime.Version
+	if err := uv(ctx, w, step, args...); err != nil {
 		return "", nil, err
 	}
-	lock, err = w.read(pypiLock, maxLockText)
-	for _, match := range pinned.FindAllSubmatch(lock, -1) { // the first is for the lowest version of Python
-		if found := (record.PackageName{Registry: name.Registry, Name: string(match[1])}); found.Unversioned() == name.Unversioned() {
-			return string(match[2]), lock, err
+	requirements, err := w.read(pypiLock, maxLockText)
+	if err != nil {
+		return "", nil, err
+	}
+	builds, err := lockBuilds(ctx, w, step)
+	if err != nil {
+		return "", nil, err
+	}
+	machine := []byte(machinePrefix + w.runtime.platform.cpu + "\n")
+	return pinnedVersion(requirements, name), slices.Concat(machine, builds, requirements), nil
+}
+
+// pinnedVersion returns the version of a package in a lock file, or "".
+func pinnedVersion(lock []byte, name record.PackageName) string {
+	for _, match := range pinned.FindAllSubmatch(lock, -1) {
+		found := record.PackageName{Registry: name.Registry, Name: string(match[1])}
+		if found.Unversioned() == name.Unversioned() {
+			return string(match[2])
 		}
 	}
-	return "", lock, err
+	return ""
 }
 
 func (pypi) install(ctx context.Context, w *workspace, name record.PackageName, lock []byte) (map[string]program, error) {
 	step := "installing " + name.String()
-	if err := w.WriteFile(pypiLock, lock, 0o600); err != nil {
+	cpu := w.runtime.platform.cpu
+	if match := lockedMachine.FindSubmatch(lock); match != nil && string(match[1]) != cpu {
+		step += fmt.Sprintf(" on %s, with a lock file for %s,", cpu, match[1])
+	}
+	if err := errors.Join(w.WriteFile(pypiLock, lock, 0o600), writeBuildConstraints(w, lock)); err != nil {
 		return nil, err
 	}
 	if err := uv(ctx, w, step, "venv", venvDir, "--no-project", "--python", w.runtime.Path); err != nil {
 		return nil, err
 	}
-	if err := uv(ctx, w, step, "pip", "install", "--requirements", pypiLock, "--python", venvDir+"/bin/python", "--require-hashes", "--no-deps", "--compile-bytecode", "--link-mode", "copy"); err != nil {
+	// uv follows the dependencies, and fails if this node needs one that has no hash in the lock file.
+	args := []string{
+		"pip", "install", "--requirements", pypiLock, "--require-hashes", "--build-constraints", buildConstraints,
+		"--python", venvDir + "/bin/python", "--compile-bytecode", "--link-mode", "copy",
+	}
+	if err := uv(ctx, w, step, args...); err != nil {
 		return nil, err
 	}
-	entries, err := fs.ReadDir(w.FS(), venvDir+"/bin")
-	programs := make(map[string]program)
-	for _, entry := range entries {
-		if p, ok := w.program(filepath.Join(venvDir, "bin", entry.Name()), pythonScript); ok && !venvProgram.MatchString(entry.Name()) {
-			programs[entry.Name()] = p
-		}
-	}
-	return programs, err
+	return pythonPrograms(w)
 }
 
-func (pypi) launch(c *process.Command, in *installation, script string) {
+func pythonPrograms(w *workspace) (map[string]program, error) {
+	entries, err := fs.ReadDir(w.FS(), venvDir+"/bin")
+	if err != nil {
+		return nil, err
+	}
+	programs := make(map[string]program)
+	for _, entry := range entries {
+		path := filepath.Join(venvDir, "bin", entry.Name())
+		head, err := w.read(path, scriptHead)
+		if err == nil && !venvProgram.MatchString(entry.Name()) {
+			programs[entry.Name()] = program{Path: path, Script: pythonScript.Match(head)}
+		}
+	}
+	return programs, nil
+}
+
+// isComplete returns true, because uv installs every requirement or fails.
+func (pypi) isComplete(fs.FS, runtime, []byte) bool { return true }
+
+func (pypi) launch(c *process.Command, in *installation, p program) {
 	bin := filepath.Join(in.tree(), venvDir, "bin")
 	dirs := filepath.SplitList(c.SearchPath())
 	for i, dir := range dirs {
@@ -123,8 +180,9 @@ func (pypi) launch(c *process.Command, in *installation, script string) {
 	}
 	c.Sandbox.Installation.Links = filepath.Join(in.dir, linksDir)
 	c.Env = append(c.Env, "PATH="+bin+":"+strings.Join(dirs, ":"))
-	if script != "" {
-		c.Path, c.Loader = filepath.Join(bin, "python"), []string{"-c", pythonLoader, script}
+	if p.Script {
+		c.Loader = []string{"-c", pythonLoader, c.Path}
+		c.Path = filepath.Join(bin, "python")
 	}
 }
 

@@ -233,7 +233,7 @@ func (t *Trials) try(ctx context.Context, run *trial, result *trialResponse) err
 		if err != nil || run.InstallOnly {
 			return err
 		}
-		if command, err = in.command(&run.runner, u.Package); err != nil {
+		if command, err = t.installer.command(in, &run.runner, u.Package); err != nil {
 			return err
 		}
 	}
@@ -258,6 +258,9 @@ func (t *Trials) install(ctx context.Context, run *trial) (in *installation, loc
 		if e.Trouble == process.OverDisk {
 			hint = "the package does not fit; free up space on the node's disk, or enlarge it"
 		}
+	}
+	if fault.Of(err) == fault.Unavailable {
+		return nil, nil, err
 	}
 	if err != nil {
 		return nil, nil, fault.New(fault.Invalid, "%v", err).WithStep(fault.StepConfigure).WithHint("%s", hint)

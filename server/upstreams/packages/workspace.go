@@ -26,6 +26,7 @@ const (
 	stepTimeout  = 10 * time.Minute // for each run of npm or uv
 	queryTimeout = 10 * time.Second // for the version of a runtime
 	outputLines  = 30               // in the error of a trial
+	scriptHead   = 512              // bytes that identify a script
 )
 
 var (
@@ -90,6 +91,7 @@ type workspace struct {
 	starter  *process.Runner
 	runner   *process.Command
 	runtime  runtime
+	support  support
 	progress *progress
 }
 
@@ -140,6 +142,7 @@ func (w *workspace) run(ctx context.Context, c process.Command, step string, arg
 	c.Sandbox.Write = nil
 	c.Sandbox.Ports = nil
 	c.Sandbox.Installation = confine.Installation{Dir: w.Name(), Writable: true, Runtimes: []string{w.runtime.manager, w.runtime.Path}}
+	w.support.addTo(&c)
 	log := w.progress.begin("%s", step)
 	p, err := w.start(c, log)
 	if err != nil {
@@ -158,7 +161,23 @@ func (w *workspace) run(ctx context.Context, c process.Command, step string, arg
 	if e := p.Eviction(); e != nil {
 		return fmt.Errorf("%s failed: %w", step, e)
 	}
-	return fmt.Errorf("%s failed: %s", step, p.How())
+	if ctx.Err() != nil {
+		return fmt.Errorf("%s failed: %w", step, context.Cause(ctx))
+	}
+	if !p.Exited() { // a signal says nothing about the package
+		return fmt.Errorf("%s failed: %s", step, p.How())
+	}
+	return &exitError{step: step, how: p.How()}
+}
+
+// An exitError reports that npm or uv has ended with an error status.
+type exitError struct{ step, how string }
+
+func (e *exitError) Error() string { return e.step + " failed: " + e.how }
+
+// registryError marks err as a failure of the registry, after which the same request can succeed.
+func registryError(err error) error {
+	return fault.New(fault.Unavailable, "%v", err).WithHint("try again; if a mirror withholds that package, add the package to the mirror")
 }
 
 // start starts c as a tenant of the node.
@@ -187,12 +206,6 @@ func (w *workspace) read(name string, limit int64) ([]byte, error) {
 		return nil, errors.Join(err, fmt.Errorf("%.80q is not a regular file", name))
 	}
 	return io.ReadAll(io.LimitReader(f, limit))
-}
-
-// program describes the executable at path, and reports whether it exists. script matches the first bytes of a script.
-func (w *workspace) program(path string, script *regexp.Regexp) (program, bool) {
-	head, err := w.read(path, 512)
-	return program{Path: path, Script: script.Match(head)}, err == nil
 }
 
 // query runs one of the node's own programs, which needs no sandbox, and returns the lines of its output.
