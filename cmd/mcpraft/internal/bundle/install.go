@@ -23,7 +23,7 @@ import (
 const (
 	stagingDir = ".bundle"
 
-	// restartMarker exists while the running node may lack an installed secret. It lets a repeated
+	// restartMarker exists while the running node may lack an installed secret or drop-in. It lets a repeated
 	// installation finish an interrupted one, although the files no longer differ.
 	restartMarker = ".restart-needed"
 
@@ -44,6 +44,8 @@ type installation struct {
 	Changed []string `json:"changed"`
 	Service string   `json:"service,omitempty"` // started, reloaded or restarted
 	DryRun  bool     `json:"dry_run,omitempty"`
+
+	DropIn string `json:"drop_in,omitempty"` // added or removed, if the drop-in for packages changed
 
 	// Saved lists the replaced files that are not known to come from a bundle. SavedIn has their copies.
 	Saved   []string `json:"saved,omitempty"`
@@ -86,9 +88,15 @@ func (r *installation) draw(p *cli.Page) {
 		if len(r.Saved) > 0 {
 			p.Line("it would save a copy of %s, which may have been edited", strings.Join(r.Saved, ", "))
 		}
+		if r.DropIn != "" {
+			p.Line("%s, which allows the namespaces that packages need, would be %s", dropInLink, r.DropIn)
+		}
 		return
 	}
 	p.Line("%s %s of cluster %s; changed %s in %s", r.Service, r.Node, r.Cluster, changed, Dir)
+	if r.DropIn != "" {
+		p.Line("%s %s, which allows the namespaces that packages need", r.DropIn, dropInLink)
+	}
 }
 
 func (m *machine) path(names ...string) string { return filepath.Join(m.dir, filepath.Join(names...)) }
@@ -120,6 +128,10 @@ func (m *machine) install(ctx context.Context, files Files, o Options, progress 
 	}
 	c := &staged.Config
 	r := &installation{Node: c.Node.Name, Cluster: c.Cluster.Name, Changed: changed, Saved: foreign.names(), DryRun: o.DryRun}
+	r.DropIn, err = m.dropInChange(c)
+	if err != nil {
+		return nil, err
+	}
 	if o.DryRun {
 		return r, nil
 	}
@@ -128,6 +140,10 @@ func (m *machine) install(ctx context.Context, files Files, o Options, progress 
 			return nil, err
 		}
 		fmt.Fprintf(progress, "saved a copy of %s, which may have been edited, in %s\n", strings.Join(r.Saved, ", "), r.SavedIn)
+	}
+	if err := m.changeDropIn(r.DropIn); err != nil {
+		return nil, fault.New(fault.Unavailable, "cannot change the systemd drop-in for packages: %v", err).
+			WithHint("make %s writable, and repeat this command", filepath.Dir(m.dropIn))
 	}
 	if err := m.replace(files, old, withoutSCIMTokens(changed, c)); err != nil {
 		return nil, err
@@ -211,6 +227,11 @@ func (m *machine) activate(ctx context.Context, dataDir string, progress io.Writ
 	run := func(args ...string) error { return m.run(ctx, false, progress, args...) }
 	if err := run("systemctl", "enable", "--quiet", unit); err != nil {
 		return "started", err
+	}
+	if m.has(restartMarker) {
+		if err := run("systemctl", "daemon-reload"); err != nil {
+			return "restarted", err
+		}
 	}
 	// A node outside a cluster has no quorum to protect, and cannot get the restart lock.
 	if !raftnode.InCluster(dataDir) {

@@ -21,6 +21,8 @@ type testNode struct {
 	files Files
 	exits map[string]cli.ExitCode // by an argument of the program
 	last  []string                // the latest program and its arguments
+
+	reloadedUnits bool // systemctl daemon-reload has run
 }
 
 func newKeys(t *testing.T) []byte {
@@ -34,6 +36,7 @@ func newTestNode(t *testing.T) *testNode {
 	n := &testNode{files: Files{Config: []byte("{node: {name: n1, data_dir: " + data + "}, cluster: {name: prod}}"), Keys: newKeys(t)}}
 	n.machine = machine{dir: t.TempDir(), group: os.Getgid(), run: func(_ context.Context, _ bool, _ io.Writer, args ...string) error {
 		n.last = args
+		n.reloadedUnits = n.reloadedUnits || slices.Contains(args, "daemon-reload")
 		for arg, code := range n.exits {
 			if slices.Contains(args, arg) {
 				return code
@@ -41,6 +44,8 @@ func newTestNode(t *testing.T) *testNode {
 		}
 		return nil
 	}}
+	n.dropIn = filepath.Join(t.TempDir(), unit+".d", "packages.conf")
+	n.dropInSample, _ = filepath.Abs("../../../../docs/samples/" + filepath.Base(dropInSample))
 	n.wantService(t, "started")
 	must(t, os.WriteFile(filepath.Join(data, "node.json"), []byte(`{"node":"n1","cluster":"prod","cluster_id":"`+strings.Repeat("1", 32)+`"}`), 0o600))
 	return n
@@ -103,5 +108,69 @@ func TestANewSCIMTokenNeedsNoRestart(t *testing.T) {
 	n.wantService(t, "reloaded")
 	if info, err := os.Stat(n.path("corp.scim.secret")); err != nil || info.Mode().Perm() != 0o640 {
 		t.Errorf("got %v, %v", info, err)
+	}
+}
+
+// withRunner returns a configuration that also has a runner.
+func withRunner(config []byte) []byte {
+	return bytes.Replace(config, []byte("cluster:"), []byte(`upstreams: {commands: {any_name: {packages: ["npm:*"]}}}, cluster:`), 1)
+}
+
+func (n *testNode) hasDropIn() bool {
+	_, err := os.Stat(n.dropIn)
+	return err == nil
+}
+
+func TestTheDropInFollowsTheRunner(t *testing.T) {
+	n := newTestNode(t)
+	plain := n.files[Config]
+	n.files[Config] = withRunner(plain)
+	r, err := n.install(t.Context(), n.files, Options{DryRun: true}, io.Discard)
+	if err != nil || r.DropIn != dropInAdded || n.hasDropIn() {
+		t.Fatalf("the dry run returned %+v, %v", r, err)
+	}
+
+	n.exits = map[string]cli.ExitCode{"daemon-reload": 1}
+	_, err = n.install(t.Context(), n.files, Options{}, io.Discard)
+	wantError(t, err, "n1 was not restarted")
+	n.exits = nil
+	n.reloadedUnits = false
+	n.wantService(t, "restarted")
+	if !n.hasDropIn() || !n.reloadedUnits {
+		t.Errorf("drop-in: %t, daemon-reload: %t", n.hasDropIn(), n.reloadedUnits)
+	}
+	n.wantService(t, "reloaded")
+
+	// An earlier release installed the same files without the drop-in.
+	must(t, os.Remove(n.dropIn))
+	n.wantService(t, "restarted")
+
+	n.files[Config] = plain
+	n.wantService(t, "restarted")
+	if n.hasDropIn() {
+		t.Error("the drop-in remains without a runner")
+	}
+}
+
+func TestAnOperatorsDropInRemains(t *testing.T) {
+	n := newTestNode(t)
+	must(t, os.MkdirAll(filepath.Dir(n.dropIn), 0o700))
+	must(t, os.Symlink(os.DevNull, n.dropIn))
+	n.wantService(t, "reloaded")
+	n.files[Config] = withRunner(n.files[Config])
+	n.wantService(t, "reloaded")
+	if target, _ := os.Readlink(n.dropIn); target != os.DevNull {
+		t.Errorf("the drop-in leads to %q", target)
+	}
+}
+
+func TestAMissingSampleChangesNothing(t *testing.T) {
+	n := newTestNode(t)
+	n.dropInSample += ".missing"
+	n.files[Config] = withRunner(n.files[Config])
+	_, err := n.install(t.Context(), n.files, Options{}, io.Discard)
+	wantError(t, err, "cannot allow the namespaces")
+	if installed, _ := os.ReadFile(n.path(Config)); bytes.Equal(installed, n.files[Config]) {
+		t.Error("the configuration was installed")
 	}
 }

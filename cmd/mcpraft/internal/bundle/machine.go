@@ -35,6 +35,8 @@ type machine struct {
 	packaged string   // the file from which the package creates the first configuration
 	environ  []string // the service's environment
 
+	dropIn, dropInSample string // dropInLink and its target, except in tests
+
 	// run runs a program with environ, as root or as the service's user. It returns a nonzero exit
 	// code as a cli.ExitCode.
 	run func(ctx context.Context, asService bool, output io.Writer, args ...string) error
@@ -59,6 +61,8 @@ func thisMachine() (*machine, error) {
 	}
 	variables, _ := os.ReadFile(environmentFile) // optional, as in the unit
 	m := &machine{dir: Dir, packaged: packagedConfig, group: int(service.Gid), environ: serviceEnvironment(string(variables))}
+	m.dropIn = dropInLink
+	m.dropInSample = dropInSample
 	m.run = func(ctx context.Context, asService bool, output io.Writer, args ...string) error {
 		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = "/", m.environ, output, output
