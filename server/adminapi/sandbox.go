@@ -34,6 +34,10 @@ type SandboxStatus struct {
 
 	// Commands omits the commands that are configured to run without a sandbox.
 	Commands []Sandbox `cbor:"13,keyasint,omitempty" json:"commands,omitempty"`
+
+	Runners    []string `cbor:"14,keyasint,omitempty" json:"runners,omitempty"`     // the commands that run packages
+	PackageGap string   `cbor:"15,keyasint,omitempty" json:"package_gap,omitempty"` // what packages cannot do on the node, and why
+	Remedy     string   `cbor:"16,keyasint,omitempty" json:"remedy,omitempty"`      // the settings that would allow the namespaces that the node lacks
 }
 
 // A ProcessNetwork describes the use of a sandbox's proxy by one process.

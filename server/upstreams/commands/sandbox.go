@@ -7,10 +7,23 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
+// StatusOf describes a node that has support and no commands.
+func StatusOf(support confine.Support) *adminapi.SandboxStatus {
+	return &adminapi.SandboxStatus{
+		LandlockABI:      support.ABI,
+		Problem:          support.Problem,
+		NamespaceProblem: support.NamespaceProblem,
+		PackageGap:       support.PackageGap(),
+		Remedy:           support.Remedy,
+	}
+}
+
 // SandboxStatus returns what this node can enforce and how it runs its commands.
 func (c *Commands) SandboxStatus(node string) *adminapi.SandboxStatus {
-	support := confine.Detect()
-	status := &adminapi.SandboxStatus{LandlockABI: support.ABI, Problem: support.Problem, NamespaceProblem: support.NamespaceProblem}
+	status := StatusOf(confine.Detect())
+	for _, runner := range c.Runners() {
+		status.Runners = append(status.Runners, runner.Command)
+	}
 	for _, sandbox := range c.Sandboxes() {
 		status.Commands = append(status.Commands, adminapi.SandboxOf(node, sandbox))
 	}

@@ -155,7 +155,7 @@ func Node(ctx context.Context, a *cli.App, flags nodeconf.ConfigFlags, files []s
 	if !running {
 		report = append(report, checkPorts(c))
 	}
-	report = append(report, Clock(), checkSandbox(ctx, a, loaded, running && !offline))
+	report = append(report, Clock(), checkSandbox(ctx, a, loaded, slices.Concat(flags.Files, files), running && !offline))
 	report = append(report, checkSignIn(ctx, a, c, offline, running)...)
 	report = append(report, checkSCIM(ctx, a, c, running && !offline)...)
 	if !offline {

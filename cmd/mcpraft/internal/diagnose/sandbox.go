@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/commands"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
@@ -19,8 +20,8 @@ const (
 )
 
 // checkSandbox reports what the node enforces. It asks a running node if it can, because a service
-// manager can restrict the node more than this process.
-func checkSandbox(ctx context.Context, a *cli.App, loaded *config.Loaded, ask bool) *Section {
+// manager can restrict the node more than this process. files are the node's configuration files.
+func checkSandbox(ctx context.Context, a *cli.App, loaded *config.Loaded, files []string, ask bool) *Section {
 	e := &Section{Name: "sandbox"}
 	if ask {
 		if status := runningSandbox(ctx, a, &loaded.Config); status != nil {
@@ -28,8 +29,15 @@ func checkSandbox(ctx context.Context, a *cli.App, loaded *config.Loaded, ask bo
 			return e
 		}
 	}
-	support, launcher := confine.Detect(), confine.NewLauncher(loaded.Config.SandboxDir())
-	status := &adminapi.SandboxStatus{LandlockABI: support.ABI, Problem: support.Problem, NamespaceProblem: support.NamespaceProblem}
+	subject := "this machine"
+	support := confine.Detect()
+	if unit, ok := serviceUnit(ctx, files); ok {
+		subject = serviceName
+		support = unit.Limit(support)
+	}
+	launcher := confine.NewLauncher(loaded.Config.SandboxDir())
+	launcher.Assume(support)
+	status := commands.StatusOf(support)
 	fromFile, _ := config.ReadCommands(loaded.Config.Upstreams.CommandFile) // the node also ignores a bad file
 	for name, command := range loaded.Processes(fromFile, confine.Protected{}) {
 		plan, err := launcher.Plan(&command.Sandbox)
@@ -38,9 +46,12 @@ func checkSandbox(ctx context.Context, a *cli.App, loaded *config.Loaded, ask bo
 			s = adminapi.Sandbox{Command: name, Detail: err.Error()}
 		}
 		status.Commands = append(status.Commands, s)
+		if command.Sandbox.Untrusted {
+			status.Runners = append(status.Runners, name)
+		}
 	}
 	slices.SortFunc(status.Commands, func(a, b adminapi.Sandbox) int { return strings.Compare(a.Command, b.Command) })
-	e.sandbox("this machine", status)
+	e.sandbox(subject, status)
 	return e
 }
 
@@ -77,6 +88,10 @@ func (e *Section) sandbox(subject string, s *adminapi.SandboxStatus) {
 			e.OK("%s enforces level %s for command %s, but %s", subject, c.Level, c.Command, signalGap(s))
 		case c.Level != record.SandboxOff:
 			e.OK("%s enforces level %s for command %s", subject, c.Level, c.Command)
+		}
+		runsPackages := c.Level == string(confine.Strict) && slices.Contains(s.Runners, c.Command)
+		if runsPackages && s.PackageGap != "" {
+			e.warn(s.Remedy, "%s runs the packages of runner %s, but they %s", subject, c.Command, s.PackageGap)
 		}
 	}
 }

@@ -22,6 +22,11 @@ func NewLauncher(dir string) *Launcher {
 	return &Launcher{dirs: privateDirs{root: dir}, support: Detect}
 }
 
+// Assume makes l plan for a machine with the given support. Call it before any other method.
+func (l *Launcher) Assume(s Support) {
+	l.support = func() Support { return s }
+}
+
 // Detect returns what this process can enforce. The first call finds out by starting the launcher,
 // because a system call filter, such as that of a systemd unit, can kill a process that tries.
 func Detect() Support { return detectOnce() }

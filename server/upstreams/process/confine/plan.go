@@ -2,7 +2,6 @@ package confine
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strings"
 )
@@ -27,6 +26,20 @@ type Support struct {
 
 	NamespaceProblem string // why network namespaces are unavailable; "" if they are available
 	RootProblem      string // why a machine with network namespaces cannot provide a private root; "" if it can
+	Remedy           string // the settings that would solve either problem
+}
+
+// PackageGap returns what packages cannot do on a machine that lacks namespaces, or "" if it lacks none.
+func (s Support) PackageGap() string {
+	switch {
+	case s.NamespaceProblem != "":
+		return "cannot listen on a socket, as browsers and login callbacks do, because " + s.NamespaceProblem
+	case s.RootProblem == "":
+		return ""
+	case s.ABI < abiUnixSockets:
+		return "cannot use Unix sockets, as browsers do, or /tmp and shared memory, because " + s.RootProblem
+	}
+	return "cannot use /tmp and shared memory, because " + s.RootProblem
 }
 
 // SignalGap returns why a sandboxed program can signal the node, or "" if it cannot.
@@ -84,28 +97,42 @@ func (s Support) plan(p *Policy) (Plan, error) {
 	if p.Level == Strict {
 		plan.isolate(s, p)
 	}
-	if len(plan.ports) > 0 {
-		s.NamespaceProblem = portsProblem
-	}
-	if len(plan.ports) > 0 && s.ABI < abiTCP {
-		return Plan{}, fmt.Errorf("cannot restrict ports: the kernel has Landlock ABI %d, and sandbox.ports needs ABI 4 (Linux 6.7)", s.ABI)
-	}
-	if p.Untrusted && s.NamespaceProblem != "" && s.ABI < abiTCP && !p.Optional { // a download always uses the proxy
-		return Plan{}, fmt.Errorf("cannot restrict the network of packages: that needs network namespaces (%s) or Linux 6.7; allow namespaces (see docs/guides/sandbox.md), or use a fixed command", s.NamespaceProblem)
-	}
-	if plan.proxied() && !plan.namespace && s.ABI < abiTCP {
-		return Plan{}, fmt.Errorf("cannot restrict network hosts: that needs network namespaces (%s) or Linux 6.7; allow namespaces (see docs/guides/sandbox.md), or set sandbox.network to none or any", s.NamespaceProblem)
-	}
-	if plan.network == Proxied && !plan.namespace {
-		plan.weaken("the program can reach the proxy's port number on any host, because " + s.NamespaceProblem)
-	}
-	if len(plan.Gaps) > 0 && !p.Optional && !p.AllowPartial {
-		return Plan{}, errors.New("cannot fully enforce sandbox level " + string(p.Level) + ": " + strings.Join(plan.Gaps, "; ") + "; to accept that, set sandbox.allow_partial: true")
+	if err := s.checkNetwork(p, &plan); err != nil {
+		return Plan{}, err
 	}
 	if plan.network == Observed {
 		plan.weaken("network_mode is observe, which allows all hosts")
 	}
 	return plan, nil
+}
+
+// checkNetwork returns an error if the machine cannot enforce enough of the plan's network, and otherwise records the gap.
+func (s Support) checkNetwork(p *Policy, plan *Plan) error {
+	problem := s.NamespaceProblem
+	remedy := cmp.Or(s.Remedy, joinRemedies(nil))
+	if len(plan.ports) > 0 {
+		problem = portsProblem
+		remedy = "remove sandbox.ports"
+	}
+	switch {
+	case s.ABI >= abiTCP:
+	case len(plan.ports) > 0:
+		return fmt.Errorf("cannot restrict ports: the kernel has Landlock ABI %d, and sandbox.ports needs ABI 4 (Linux 6.7); "+
+			"upgrade the kernel, or remove sandbox.ports and run the server that needs it as a fixed command with level shield", s.ABI)
+	case p.Untrusted && problem != "" && !p.Optional: // a download always uses the proxy
+		return fmt.Errorf("cannot restrict the network of packages before Linux 6.7: %s; %s, or use a fixed command", problem, remedy)
+	case plan.proxied() && !plan.namespace:
+		return fmt.Errorf("cannot restrict network hosts before Linux 6.7: %s; %s, or set sandbox.network to none or any", problem, remedy)
+	}
+	if plan.network != Proxied || plan.namespace {
+		return nil
+	}
+	gap := "the program can reach the proxy's port number on any host, because " + problem
+	if !p.Optional && !p.AllowPartial {
+		return fmt.Errorf("cannot fully enforce sandbox level %s: %s; set sandbox.allow_partial: true to accept that, or %s", p.Level, gap, remedy)
+	}
+	plan.weaken(gap)
+	return nil
 }
 
 // isolate selects the namespaces of a strict program, and records what the program cannot do.

@@ -211,7 +211,7 @@ func must(t *testing.T, err error) {
 // launcherWith returns a Launcher that behaves as on a machine with the given support.
 func launcherWith(dir string, s Support) *Launcher {
 	l := NewLauncher(dir)
-	l.support = func() Support { return s }
+	l.Assume(s)
 	return l
 }
 

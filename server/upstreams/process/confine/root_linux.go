@@ -17,8 +17,8 @@ import (
 // exists only in the launcher's namespace.
 const staging = "/dev"
 
-// enterRoot replaces the launcher's root directory with one that has only entries, and changes to dir. It uses no
-// other mount calls than docs/samples/mcpraft-packages.conf allows.
+// enterRoot replaces the launcher's root directory with one that has only entries, and changes to dir. A systemd
+// unit must allow each system call that it uses; see mountCalls.
 func enterRoot(entries []rootEntry, dir string) error {
 	sources := make(map[string]int) // the descriptors close when the program starts
 	for _, entry := range entries {

@@ -169,12 +169,12 @@ func detect() Support {
 	rootProblem := "this process cannot create mount namespaces: " + probeCause(err)
 	abi, err = probe(request{Network: true, Listen: true})
 	if err == nil {
-		return Support{ABI: abi, RootProblem: rootProblem}
+		return Support{ABI: abi, RootProblem: rootProblem, Remedy: thisHost().remedy()}
 	}
 	namespaceProblem := "this process cannot create network namespaces: " + probeCause(err)
 	abi, err = probe(request{})
 	if err == nil {
-		return Support{ABI: abi, NamespaceProblem: namespaceProblem}
+		return Support{ABI: abi, NamespaceProblem: namespaceProblem, Remedy: thisHost().remedy()}
 	}
 	return Support{Problem: err.Error(), NamespaceProblem: err.Error()}
 }
