@@ -64,6 +64,8 @@ func Variables(text []byte) (all map[string]string, unclear []UnclearLine) {
 // valueAt returns the value at the start of text and the lines after it, or the reason why the value is unclear.
 func valueAt(text string) (value, next, reason string) {
 	const useQuotes = "; put the whole value in single quotes"
+	const hasDollar = "has a $, which some programs expand; for a literal $, put the whole value in single quotes; " +
+		"for a reference to another variable, write that variable's value in its place"
 	quoted := strings.TrimLeft(text, " \t")
 	if !strings.HasPrefix(quoted, `"`) && !strings.HasPrefix(quoted, `'`) {
 		value, next, _ = strings.Cut(text, "\n")
@@ -75,7 +77,7 @@ func valueAt(text string) (value, next, reason string) {
 		case strings.HasPrefix(value, "`"):
 			reason = "starts with a backtick, which some programs take for a quote" + useQuotes
 		case expansion.MatchString(value):
-			reason = "has a $, which some programs expand" + useQuotes
+			reason = hasDollar
 		}
 		return value, next, reason
 	}
@@ -88,7 +90,7 @@ func valueAt(text string) (value, next, reason string) {
 		reason = "continues after its closing quote; use the other kind of quotes around it"
 	case quoted[0] == '\'':
 	case expansion.MatchString(value):
-		reason = "has a $, which some programs expand" + useQuotes
+		reason = hasDollar
 	case windowsPath.MatchString(value), strings.Contains(lineBreaks.Replace(value), `\`):
 		reason = "has a backslash, which some programs remove" + useQuotes
 	default:
