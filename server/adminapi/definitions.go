@@ -1345,7 +1345,8 @@ var definitions = []definition{
 	},
 	// Convert an entry or a line to a URL or a package, and save nothing.
 	//
-	// Requires `sources.search`. The plan is omitted after a tie, or if no variant is usable.
+	// Requires `sources.search`, except to convert `words` or `variables`. The plan is omitted after a tie,
+	// or if no variant is usable.
 	{
 		Operation: Operation{OpPlanEntry, "sources.plan", http.MethodPost, "/v1/search/plan", false},
 		tag:       "upstreams",

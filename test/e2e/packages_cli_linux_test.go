@@ -31,6 +31,7 @@ func TestPackagesFromTheCommandLine(t *testing.T) {
 	testPackageLine(c)
 	testPackageFromEntry(c)
 	testPackageImport(c)
+	testPastedLines(c)
 	c.run(0, "export")
 	c.run(0, "audit ls -o json --limit 1000")
 }
@@ -90,4 +91,19 @@ func testPackageImport(c *packageCluster) {
 	c.run(0, "upstreams import mcp.json --yes", "added")
 	c.awaitReport(0, "imported", "1.1.0,planted-a,planted-a,")
 	c.run(8, "upstreams import mcp.json --yes", "already exists") // as for headers, sealed values cannot be compared
+}
+
+func testPastedLines(c *packageCluster) {
+	c.run(2, "upstreams add pasted -- npx test-db --api-key “planted”", "curly quotes")
+	c.run(2, "upstreams add pasted -- env A=planted-a desk --api-key planted-key", "npx or uvx line", "env_files", "HIDDEN")
+	c.run(0, "upstreams add pasted -- env A=planted-a pnpm dlx test-db@1.0.0", "runs npm:test-db@1.0.0")
+	c.run(0, "upstreams set pasted -- npx test-db@latest --new", "still runs npm:test-db@1.0.0")
+	c.awaitReport(0, "pasted", "1.0.0,--new,planted-a,")
+	c.run(2, "upstreams set pasted --env B=%API_KEY%", "the value of B", "reference")
+
+	c.WriteFile("local.json", `{"mcpServers": {
+		"home": {"command": "bunx", "args": ["test-db", "~/a"], "env": {"B": "%USERPROFILE%\\b"}, "cwd": "/srv"},
+		"project": {"command": "npx", "args": ["test-db", "${PWD}"]}}}`)
+	c.run(8, "upstreams import local.json", "cwd is not used", "${PWD}, which refers to this machine")
+	c.run(0, "upstreams show home", "'${HOME}/a'", "B=${HOME}/b")
 }

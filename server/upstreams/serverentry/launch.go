@@ -3,6 +3,7 @@ package serverentry
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -49,20 +50,63 @@ func NewLaunch() *Launch {
 	return &Launch{Env: make(map[string]string), Secrets: make(map[string]string)}
 }
 
-// SetVariables adds variables that an administrator has entered as NAME=VALUE. They are secrets, unless they
-// refer to the home directory, to another of them or to one of the other names, because nodes do not expand a secret.
-func (l *Launch) SetVariables(variables []string, others ...string) error {
-	for _, variable := range variables {
-		name, value, _ := strings.Cut(variable, "=")
+// reference matches a reference to a variable, or the escape that nodes replace with a literal ${.
+var reference = regexp.MustCompile(`\$\$\{|\$\{([\w.-]+)\}`)
+
+// substitute replaces the references in text to the variables in values.
+func substitute(text string, values map[string]string) string {
+	return reference.ReplaceAllStringFunc(text, func(found string) string {
+		if value, ok := values[strings.Trim(found, "${}")]; ok {
+			return value
+		}
+		return found
+	})
+}
+
+// assignments returns variables as NAME=VALUE, sorted by name.
+func assignments(values map[string]string) (list []string) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		list = append(list, name+"="+values[name])
+	}
+	return list
+}
+
+// setVariables adds variables that an administrator has entered. They are secrets, unless they refer to the home
+// directory, to another of them or to a known name, because nodes do not expand a secret.
+func (l *Launch) setVariables(values map[string]string, known []string) error {
+	isDefined := map[string]bool{"HOME": true}
+	for _, name := range slices.Concat(known, slices.Collect(maps.Keys(values))) {
+		isDefined[name] = true
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if err := record.ValidVariable(name); err != nil {
 			return err
 		}
-		l.set(name, value, strings.Contains(value, homeReference) || slices.ContainsFunc(slices.Concat(variables, others), func(v string) bool {
-			other, _, _ := strings.Cut(v, "=")
-			return other != "" && other != name && strings.Contains(value, Reference(other))
-		}))
+		public := false
+		for _, match := range reference.FindAllStringSubmatch(values[name], -1) {
+			other := match[1]
+			switch {
+			case other == "":
+			case isDefined[other] && other != name:
+				public = true
+			case other == strings.ToUpper(other): // any other text is more likely a part of a password
+				damage := Damage{Where: "the value of " + name, Cause: "a reference to a variable that has no value", Fix: "give the value itself, or define that variable too"}
+				return damage.Fault(literalHint)
+			}
+		}
+		l.set(name, values[name], public)
 	}
 	return nil
+}
+
+// AddVariables adds the variables of other, which replace those of the same names.
+func (l *Launch) AddVariables(other *Launch) {
+	for name, value := range other.Env {
+		l.set(name, value, true)
+	}
+	for name, value := range other.Secrets {
+		l.set(name, value, false)
+	}
 }
 
 func (l *Launch) set(name, value string, public bool) {
@@ -75,12 +119,12 @@ func (l *Launch) set(name, value string, public bool) {
 	}
 }
 
-// SealArgument moves the argument with index i to a secret. It leaves the name of a flag in place.
-func (l *Launch) SealArgument(i int) {
-	name, flag := fmt.Sprint(ArgumentPrefix, i+1), flagPrefix.FindString(l.Args[i])
-	if _, sealed := l.Secrets[name]; !sealed {
-		l.Secrets[name], l.Args[i] = l.Args[i][len(flag):], flag+Reference(name)
-	}
+// sealArgument moves the argument with index i to a secret. It leaves the name of a flag in place.
+func (l *Launch) sealArgument(i int) {
+	name := fmt.Sprint(ArgumentPrefix, i+1)
+	flag := flagPrefix.FindString(l.Args[i])
+	l.Secrets[name] = l.Args[i][len(flag):]
+	l.Args[i] = flag + Reference(name)
 }
 
 var flagPrefix = regexp.MustCompile(`^--?[\w-]+=`)
@@ -91,7 +135,7 @@ func (l *Launch) sealSecretArguments() {
 	for i, arg := range l.Args {
 		pair := []any{previous, arg} // a flag can mark its value
 		if redact.Value(pair); pair[1] != arg && !strings.Contains(arg, "${") {
-			l.SealArgument(i)
+			l.sealArgument(i)
 		}
 		previous = l.Args[i]
 	}
@@ -145,10 +189,11 @@ func (p *Plan) launch() (*Launch, error) {
 	if p.IsContainer() {
 		return nil, fault.New(fault.Unsupported, "cannot install the image %s: nodes install only npm and PyPI packages", p.Variant.Target)
 	}
-	l, err := ParseLaunch(p.Program)
-	if err != nil {
+	l := NewLaunch()
+	if err := l.setProgram(p.Program, nil); err != nil {
 		return nil, err
 	}
+	l.sealSecretArguments()
 	for _, s := range p.Settings {
 		if isTemplate := strings.Contains(s.Value, homeReference); !s.Secret && (isTemplate || !s.private && !isSecret(s.Name, model.Input{}, s.Value)) {
 			l.Env[s.Name] = escape(s.Value)

@@ -9,123 +9,227 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 var (
-	// launcherName matches a launcher with any directory, also in a file from Windows.
-	launcherName = regexp.MustCompile(`^(?:.*[/\\])?(npx|uvx|uv|cmd)(?:\.cmd|\.exe)?$`)
-
-	// localFlags affect only a launcher's prompts, output and cache, which nodes do not use.
-	localFlags = strings.Fields(`-y --yes -q --quiet -s --silent --prefer-online --prefer-offline --no-progress
-		-n --no-cache --refresh --reinstall -U --upgrade --isolated --native-tls --system-certs`)
+	// localFlags affect only a launcher's prompts, output, cache and runtime, which nodes do not use.
+	localFlags = strings.Fields(`-y --yes -q --quiet -s --silent --prefer-online --prefer-offline --no-progress --bun
+		-n --no-cache --refresh --reinstall -U --upgrade --isolated --no-project --native-tls --system-certs`)
 
 	registryFlags = strings.Fields(`--registry -i --index --index-url --default-index --extra-index-url -f --find-links`)
-
-	// valueFlags has the long name of each flag that a Launch can express.
-	valueFlags = map[string]map[string]string{
-		record.RegistryNPM: {"-p": "--package", "--package": "--package"},
-		record.RegistryPyPI: {
-			"--from": "--package", "-w": "--with", "--with": "--with", "-p": "--python", "--python": "--python", "--prerelease": "--prerelease",
-		},
-	}
 
 	requirement   = regexp.MustCompile(`^([\w.-]+)(?:\[([^\]]*)\])?(?:@|==)?(.*)$`)
 	requirements  = regexp.MustCompile(`(?:\[[^\]]*\]|, *[<>=~!]|[^,])+`) // the commas of extras and ranges separate nothing
 	pythonRequest = regexp.MustCompile(`^(?:c?python[@-]?)?(3\.\d+)(?:\.\d+)?$`)
-	assignment    = regexp.MustCompile(`^[a-zA-Z_]\w*=`)
+	flagName      = regexp.MustCompile(`^(?:--[a-z][a-z-]*$|-[a-zA-Z])`)
 )
 
-// cutLauncher returns the registry of an npx or uvx line and the words after the launcher, or "" for any
-// other program.
-func cutLauncher(program []string) (registry string, rest []string) {
-	if len(program) == 0 || !launcherName.MatchString(program[0]) {
-		return "", nil
+// ParseLine converts a pasted line and its variables. It moves the arguments that look like secrets to Secrets. A
+// trial resolves a missing or inexact version.
+//
+// Errors quote no value, because any word can be a secret. Each has the field line, or variables[INDEX] for
+// an invalid name in spec.Variables.
+func ParseLine(spec adminapi.LineSpec) (*Launch, error) {
+	for i, variable := range spec.Variables {
+		name, _, _ := strings.Cut(variable, "=")
+		if err := record.ValidVariable(name); err != nil {
+			return nil, fault.As(err).AtField(fmt.Sprintf("variables[%d]", i))
+		}
 	}
-	name, rest := launcherName.FindStringSubmatch(program[0])[1], program[1:]
-	if after, ok := cutPrefix(rest, []string{"/c"}); ok && name == "cmd" {
-		return cutLauncher(after)
+	l, err := parseLine(spec)
+	if err != nil {
+		return nil, fault.As(err).AtField("line")
 	}
-	if after, ok := cutPrefix(rest, []string{"tool", "run"}); ok && name == "uv" {
-		return record.RegistryPyPI, after
-	}
-	return map[string]string{"npx": record.RegistryNPM, "uvx": record.RegistryPyPI}[name], rest
+	return l, nil
 }
 
-// IsLaunch reports whether program is an npx or uvx line.
-func IsLaunch(program []string) bool {
-	registry, _ := cutLauncher(program)
-	return registry != ""
+func parseLine(spec adminapi.LineSpec) (*Launch, error) {
+	words := spec.Words
+	if spec.Line != "" {
+		var err error
+		words, err = splitLine(spec.Line, false)
+		if err != nil {
+			return nil, err
+		}
+	}
+	hasLine := spec.Line != "" || len(words) > 0
+	if hasLine && !IsLaunch(words) {
+		return nil, errOtherProgram()
+	}
+	unwrapped, inLine := Unwrap(words)
+	var program []string
+	for _, word := range unwrapped {
+		program = append(program, WithPrivateHome(word))
+	}
+	values := make(map[string]string)
+	for _, variable := range slices.Concat(inLine, spec.Variables) {
+		name, value, _ := strings.Cut(variable, "=")
+		values[name] = WithPrivateHome(value)
+	}
+	if d := FindDamage(program, assignments(values)); d != nil {
+		return nil, d.Fault(literalHint)
+	}
+	l := NewLaunch()
+	if hasLine {
+		if err := l.setProgram(program, values); err != nil {
+			return nil, err
+		}
+		l.sealSecretArguments()
+		l.Package = RetainedVersion(l.Package, spec.Current)
+	}
+	if err := l.setVariables(values, spec.Known); err != nil {
+		return nil, err
+	}
+	return l, nil
 }
 
-// ParseLaunch converts an npx or uvx line, and moves the arguments that look like secrets to Secrets. A node
-// resolves a missing or inexact version. Errors quote no value, because any word can be a secret.
-func ParseLaunch(program []string) (*Launch, error) {
-	registry, words := cutLauncher(program)
-	if registry == "" {
-		return nil, needsFixedCommand("it must start with npx or uvx", fixedCommandHint)
+// RetainedVersion returns current if requested names the same package without an exact version, and otherwise
+// requested. The line of a README has no version, a tag or a range, and a new argument must not upgrade the package.
+func RetainedVersion(requested, current string) string {
+	next, err := record.ParsePackage(requested)
+	if err != nil || next.IsExact() {
+		return requested
 	}
-	flags, words, err := cutFlags(valueFlags[registry], words)
+	stored, err := record.ParsePackage(current)
+	if err != nil || stored.Unversioned() != next.Unversioned() {
+		return requested
+	}
+	return current
+}
+
+// Equivalent returns the npx or uvx line that runs the same package as the program of another launcher.
+func Equivalent(program []string) ([]string, error) {
+	l := NewLaunch()
+	if err := l.setProgram(program, nil); err != nil {
+		return nil, err
+	}
+	var spec adminapi.UpstreamSpec
+	l.Describe(&spec)
+	return ProgramOf(&spec), nil
+}
+
+// setProgram sets the package and the arguments from the words of a launcher. The package and the launcher's flags
+// are needed before a process starts, so their references get the values of the variables now.
+func (l *Launch) setProgram(program []string, values map[string]string) error {
+	from, words := cutLauncher(program)
+	if from == nil {
+		return errOtherProgram()
+	}
+	flags, operands, err := from.cutFlags(words)
 	switch {
 	case err != nil:
-		return nil, err
-	case len(words) == 0:
-		return nil, unconvertible("it names no package or program", "copy the whole line, as in: npx -y example-mcp")
+		return err
+	case len(operands) == 0:
+		return unconvertible("it names no package or program", "copy the whole line, as in: npx -y example-mcp")
 	case len(flags["--package"]) > 1:
-		return nil, needsFixedCommand("it names several packages", fixedCommandHint)
+		return needsFixedCommand("it names several packages", fixedCommandHint)
+	case slices.Contains(operands, thenWord):
+		return unconvertible("it has several commands", "give only the command that starts the server")
 	}
-	l, target := NewLaunch(), words[0]
-	l.Args = slices.Clone(words[1:])
-	if from := flags["--package"]; from != nil {
-		l.Bin, target = target, from[0]
-	}
-	if err := l.setPackage(registry, target); err != nil {
-		return nil, err
-	}
-	for _, list := range flags["--with"] {
-		for _, r := range requirements.FindAllString(list, -1) {
-			l.With = append(l.With, strings.NewReplacer(" ", "", "@latest", "", "@", "==").Replace(r))
+	for _, list := range flags {
+		for i, value := range list {
+			list[i] = substitute(value, values)
 		}
+	}
+	target := substitute(operands[0], values)
+	l.Args = slices.Clone(operands[1:])
+	l.With = requirementsOf(flags["--with"])
+	if named := flags["--package"]; named != nil {
+		l.Bin = windowsSuffix.ReplaceAllString(target, "")
+		target = named[0]
+	} else if i := indexOfRequirement(l.With, target); i >= 0 && from.namesInWith {
+		target = l.With[i]
+		l.With = slices.Delete(l.With, i, i+1)
+	} else if from.registry == record.RegistryPyPI {
+		target = strings.TrimSuffix(target, ".exe")
+	}
+	if err := l.setPackage(from.registry, target); err != nil {
+		return err
 	}
 	for _, request := range flags["--python"] {
-		if !pythonRequest.MatchString(request) {
-			return nil, unconvertible("--python must be a version", "use a version that the nodes have, as in --python 3.12")
+		parts := pythonRequest.FindStringSubmatch(request)
+		if parts == nil {
+			return unconvertible("--python must be a version", "use a version that the nodes have, as in --python 3.12")
 		}
-		l.Python = pythonRequest.FindStringSubmatch(request)[1]
+		l.Python = parts[1]
 	}
 	for _, mode := range flags["--prerelease"] {
 		l.Prerelease = mode
 	}
-	l.sealSecretArguments()
-	return l, nil
+	return nil
 }
 
-// cutFlags returns the values of a launcher's flags by their long names, and the words that follow them.
-func cutFlags(known map[string]string, words []string) (flags map[string][]string, rest []string, err error) {
+// requirementsOf returns the requirements in the values of --with.
+func requirementsOf(lists []string) (all []string) {
+	normal := strings.NewReplacer(" ", "", "@latest", "", "@", "==")
+	for _, list := range lists {
+		for _, r := range requirements.FindAllString(list, -1) {
+			all = append(all, normal.Replace(r))
+		}
+	}
+	return all
+}
+
+// indexOfRequirement returns the index of the requirement that has the name of a program, or -1.
+func indexOfRequirement(list []string, program string) int {
+	wanted := record.PackageName{Registry: record.RegistryPyPI, Name: strings.TrimSuffix(program, ".exe")}
+	return slices.IndexFunc(list, func(r string) bool {
+		parts := requirement.FindStringSubmatch(r)
+		return parts != nil && record.PackageName{Registry: record.RegistryPyPI, Name: parts[1]}.Unversioned() == wanted.Unversioned()
+	})
+}
+
+// cutFlags returns the values of the launcher's flags by their long names, and the words that it passes on.
+func (l *launcher) cutFlags(words []string) (flags map[string][]string, operands []string, err error) {
 	flags = make(map[string][]string)
-	for len(words) > 0 && strings.HasPrefix(words[0], "-") {
-		flag, value, hasValue := strings.Cut(words[0], "=")
-		switch words = words[1:]; {
-		case flag == "--":
-			return flags, words, nil
+	for len(words) > 0 {
+		word := words[0]
+		words = words[1:]
+		flag, value, hasValue := strings.Cut(word, "=")
+		isOperand := !strings.HasPrefix(word, "-")
+		switch {
+		case word == "--":
+			return flags, append(operands, words...), nil
+		case isOperand && !l.readsAllFlags:
+			return flags, append([]string{word}, words...), nil
+		case isOperand:
+			operands = append(operands, word)
+			continue
 		case slices.Contains(localFlags, flag):
 			continue
 		case slices.Contains(registryFlags, flag):
 			return nil, nil, unconvertible("only the nodes can select a registry", "omit "+flag+"; an operator can set the registry in the env of the runner")
-		case known[flag] == "":
-			return nil, nil, unconvertible("nodes do not support the flag "+Line(flag), "omit it, or put it after the package if it is meant for the server")
+		case l.flags[flag] == "":
+			return nil, nil, l.errUnknownFlag(flag)
 		case !hasValue && len(words) == 0:
 			return nil, nil, unconvertible(flag+" has no value", "copy the whole line")
 		case !hasValue:
-			value, words = words[0], words[1:]
+			value = words[0]
+			words = words[1:]
 		}
-		flags[known[flag]] = append(flags[known[flag]], value)
+		flags[l.flags[flag]] = append(flags[l.flags[flag]], value)
 	}
-	return flags, words, nil
+	return flags, operands, nil
+}
+
+func (l *launcher) errUnknownFlag(flag string) error {
+	name := cmp.Or(flagName.FindString(flag), "that it has") // a short flag can be followed by its value
+	if l.readsAllFlags {
+		return unconvertible("npm would take the flag "+name+" for itself, and nodes do not support it", "omit it, or put it after -- if it is meant for the server")
+	}
+	return unconvertible("nodes do not support the flag "+name, "omit it, or put it after the package if it is meant for the server")
 }
 
 func (l *Launch) setPackage(registry, target string) error {
-	if parts := requirement.FindStringSubmatch(strings.ReplaceAll(target, " ", "")); parts != nil && registry == record.RegistryPyPI {
-		target, l.Extras = strings.TrimSuffix(parts[1]+"@"+parts[3], "@"), strings.FieldsFunc(parts[2], func(r rune) bool { return r == ',' })
+	if strings.ContainsAny(target, dashes) {
+		damage := errDash()
+		return unconvertible("its package has "+damage.Cause, damage.Fix)
+	}
+	parts := requirement.FindStringSubmatch(strings.ReplaceAll(target, " ", ""))
+	if parts != nil && registry == record.RegistryPyPI {
+		target = strings.TrimSuffix(parts[1]+"@"+parts[3], "@")
+		l.Extras = strings.FieldsFunc(parts[2], func(r rune) bool { return r == ',' })
 	}
 	p, err := record.ParsePackage(registry + ":" + target)
 	if err != nil || archiveName.MatchString(p.Name) {
@@ -136,11 +240,19 @@ func (l *Launch) setPackage(registry, target string) error {
 		bin, version, _ = strings.Cut(strings.TrimPrefix(l.Bin, p.Name), "@")
 	}
 	p.Version = cmp.Or(p.Version, version)
-	l.Package, l.Bin = p.String(), bin
+	l.Package = p.String()
+	l.Bin = bin
 	return nil
 }
 
+// PackageHint points the user of another program to the easier way.
+const PackageHint = "if the server is published on npm or PyPI, use its npx or uvx line, which needs no command in the nodes' configuration"
+
 const fixedCommandHint = "install the program on the nodes, add it to upstreams.commands in their configuration, and use --command NAME"
+
+func errOtherProgram() error {
+	return needsFixedCommand("it must start with npx, uvx or an equivalent launcher", PackageHint+"; otherwise "+fixedCommandHint)
+}
 
 // needsFixedCommand is like unconvertible, for a hint that includes fixedCommandHint.
 func needsFixedCommand(reason, hint string) error {
@@ -149,51 +261,4 @@ func needsFixedCommand(reason, hint string) error {
 
 func unconvertible(reason, hint string) error {
 	return fault.New(fault.Invalid, "cannot convert the line to a package: %s", reason).WithHint("%s", hint)
-}
-
-var (
-	// shellWord matches a word after any spaces and continued lines, and quotedPart the parts that lose their quotes.
-	shellWord  = regexp.MustCompile(`^(?:\s|\\\s)*((?:'[^']*'|"(?:\\.|[^"\\])*"|\\\S|[^\s'"\\|&;<>` + "`" + `])+)`)
-	quotedPart = regexp.MustCompile(`'[^']*'|"(?:\\.|[^"\\])*"|\\.`)
-	escapedRun = regexp.MustCompile(`\\(["\\$` + "`" + `])`)
-)
-
-// ParseLine is like [ParseLaunch], for a line as it would be typed in a shell. The line can start with
-// variables, as NAME=VALUE, which more overrides. Nothing is expanded. The error for an invalid name in
-// more has the field variables[INDEX].
-func ParseLine(line string, more []string) (*Launch, error) {
-	var variables, program []string
-	for line = strings.TrimSpace(line); line != ""; {
-		match := shellWord.FindStringSubmatch(line)
-		if match == nil {
-			return nil, unconvertible("it has an open quote, a placeholder such as <KEY>, or an operator of a shell", "replace the placeholders, and put special characters in single quotes")
-		}
-		word := quotedPart.ReplaceAllStringFunc(match[1], unquote)
-		if line = line[len(match[0]):]; program == nil && assignment.MatchString(word) {
-			variables = append(variables, word)
-		} else {
-			program = append(program, word)
-		}
-	}
-	l, err := ParseLaunch(program)
-	if err != nil {
-		return nil, err
-	}
-	for i, variable := range more {
-		name, _, _ := strings.Cut(variable, "=")
-		if err := record.ValidVariable(name); err != nil {
-			return nil, fault.As(err).AtField(fmt.Sprintf("variables[%d]", i))
-		}
-	}
-	return l, l.SetVariables(append(variables, more...))
-}
-
-func unquote(part string) string {
-	switch part[0] {
-	case '\\':
-		return part[1:]
-	case '"':
-		return escapedRun.ReplaceAllString(part[1:len(part)-1], "$1")
-	}
-	return part[1 : len(part)-1]
 }

@@ -23,22 +23,15 @@ type Expansion struct {
 	Unresolved []Placeholder // without duplicates; the server must not be stored if there are any
 	Files      []string      // files whose content was substituted
 	Omitted    []string      // optional headers and variables that have no value
+
+	inserted map[string]string // the reference for each value from the environment or a file
 }
 
 var (
 	// reference matches the syntax of every client, so that a reference is reported even in the file
 	// of a client that does not expand it.
 	reference = regexp.MustCompile(`\$\{\{[^{}]*\}\}|(?:\$\{|\{(?:env|file):)(?:[^{}]|\{[^{}]*\})+\}|\$(?:env:)?[A-Za-z_]\w*|` +
-		`%[A-Z_][A-Z0-9_]{2,}%|\bYOUR_[A-Z0-9_]+|<\w[\w /-]*\w ?>|\{\{\s*\w[\w.-]*\s*\}\}`)
-
-	// These match the names of values that users supply, as opposed to tags and template fields.
-	secretName  = regexp.MustCompile(`(?i)your|key|token|secret|password|(\b|_)pat(\b|_)`)
-	settingName = regexp.MustCompile(`(?i)connection|host|user.?name|project|path|directory|value|url|(\b|_)(uri|dsn|dir|id)(\b|_)`)
-
-	// literal matches text that has the form of a placeholder and a well-known meaning: the system topics
-	// of MQTT, the tags and stop sequences of models and HTML, and the fields of log and prompt templates.
-	literal = regexp.MustCompile(`^(\$SYS|<(think|thinking|thought|reasoning|answer|tool_call|eos|bos|pad|unk|(start|end)_of_turn|br|hr)>|` +
-		`\{\{\s*(message|prompt|query)\s*\}\})$`)
+		`%[A-Z_][A-Z0-9_]{2,}%|\bYOUR_[A-Z0-9_]+|` + clientfile.BracketedPattern)
 
 	variable = regexp.MustCompile(`^\$?\{\s*(?:env:\s*)?(/|[A-Za-z_]\w*)\s*(:-(.*))?\}$`)
 	prompt   = regexp.MustCompile(`^\$\{[A-Za-z_]\w*:[A-Za-z_][^{}]*?(:-(.*))?\}$`)
@@ -64,18 +57,22 @@ type expander struct {
 	*Workspace
 	Expansion
 	own map[string]string // the server's environment, once it is expanded
+
+	byReference bool              // a value goes to added, and the text refers to it
+	added       map[string]string // further variables for the server
 }
 
 // Expand substitutes variables as the client does, from the server's environment first and then
 // from ours. It never expands a substituted value again.
 func (w *Workspace) Expand(s clientfile.Named) Expansion {
-	x := expander{Workspace: w, Named: s}
+	x := expander{Workspace: w, Named: s, added: make(map[string]string)}
 	x.Env = x.values(s.Env, process)
-	x.own, x.Args = x.Env, slices.Clone(s.Args)
-	x.URL, x.Headers = x.text(s.URL, request), x.values(s.Headers, request)
-	for _, path := range []*string{&x.Command, &x.Dir, &x.EnvFile} {
-		*path = w.expandHome(x.text(*path, process))
-	}
+	x.own = x.Env
+	x.URL = x.text(s.URL, request)
+	x.Headers = x.values(s.Headers, request)
+	x.byReference = w.Purpose == ForPackage
+	x.expandPaths()
+	x.Args = slices.Clone(s.Args)
 	for i, arg := range s.Args {
 		in := word
 		if strings.ContainsAny(arg, " \n") || i > 0 && strings.HasSuffix(s.Command, "sh") {
@@ -84,19 +81,52 @@ func (w *Workspace) Expand(s clientfile.Named) Expansion {
 		if i > 0 && s.Args[i-1] == "--header" { // of a bridge such as mcp-remote
 			in = process
 		}
-		x.Args[i] = w.expandHome(x.text(arg, in))
+		isScript := i > 0 && scriptFlag.MatchString(s.Args[i-1])
+		x.byReference = w.Purpose == ForPackage && (isScript || !x.isSealedWhole(arg, in))
+		x.Args[i] = x.text(arg, in)
+		if w.Purpose == AsClient {
+			x.Args[i] = w.expandHome(x.Args[i])
+		}
 	}
+	maps.Copy(x.Env, x.added)
 	return x.Expansion
+}
+
+// expandPaths expands the program, its directory and its file of variables.
+func (x *expander) expandPaths() {
+	switch {
+	case x.Purpose == AsClient:
+		x.Command = x.localPath(x.Command)
+		x.Dir = x.localPath(x.Dir)
+	case x.Purpose == ForPackage && !strings.Contains(x.Command, " "): // nodes ignore the directory of a launcher
+		x.Command = x.localPath(x.Command)
+	default:
+		x.Command = x.text(x.Command, process)
+	}
+	x.EnvFile = x.localPath(x.EnvFile)
+}
+
+// localPath expands a path on this machine, whatever the purpose is.
+func (x *expander) localPath(path string) string {
+	local := *x.Workspace
+	local.Purpose = AsClient
+	here := expander{Workspace: &local, Expansion: x.Expansion, own: x.own}
+	path = local.expandHome(here.text(path, process))
+	x.Unresolved = here.Unresolved
+	x.Files = here.Files
+	return path
 }
 
 func (x *expander) values(from map[string]string, in field) map[string]string {
 	out := make(map[string]string, len(from))
 	for _, name := range slices.Sorted(maps.Keys(from)) {
-		if !x.Literal && slices.Contains(x.Optional, name) && x.value(strings.Trim(from[name], "${}")) == "" {
+		isOptional := x.Purpose != ForOutput && slices.Contains(x.Optional, name)
+		if isOptional && x.value(strings.Trim(from[name], "${}")) == "" {
 			x.Omitted = append(x.Omitted, name)
-		} else {
-			out[name] = x.text(from[name], in)
+			continue
 		}
+		x.byReference = x.Purpose == ForPackage && x.isPublic(from[name])
+		out[name] = x.text(from[name], in)
 	}
 	return out
 }
@@ -127,17 +157,13 @@ func isWord(text string, start, end int) bool {
 	return before && after
 }
 
-// bracketed handles <NAME> and {{NAME}} in value. No client expands them, but instructions use them
-// for text that the user must replace. A program can also take them as a tag or a template, so their
-// name decides unless they are part of a request or a URL, or a variable's whole value.
+// bracketed handles <NAME> and {{NAME}} in value. Any name is a placeholder in a request, and as a variable's whole value.
 func (x *expander) bracketed(found, value string, in field) string {
-	isGroup := strings.Contains(value, "(?"+found) || strings.Contains(value, "(?P"+found) // of a regular expression
-	if isGroup || in == script && !strings.HasSuffix(value, found) {
+	if in == script && !strings.HasSuffix(value, found) {
 		return found
 	}
-	isField := found[0] == '{' && found == strings.ToLower(found)
-	byName := secretName.MatchString(found) || !isField && settingName.MatchString(found)
-	if byName || in == request || strings.Contains(value, "://") || in == process && found == value {
+	anyName := in == request || in == process && found == value
+	if clientfile.IsPlaceholder(found, value, anyName) {
 		return x.report(Placeholder{Text: found, Problem: noValue})
 	}
 	return found
@@ -155,14 +181,14 @@ func (x *expander) braced(found string, in field) string {
 		if value, ok := x.lookup(found, part[1]); ok {
 			return value
 		}
-		if part[2] != "" {
+		if part[2] != "" && x.Purpose != ForOutput {
 			return x.text(part[3], in)
 		}
 		return x.unset(found, part[1])
 	}
 	if part := secret.FindStringSubmatch(found); part != nil {
-		if value := x.continueSecret(part[1]); value != "" && !x.Literal {
-			return value
+		if value := x.continueSecret(part[1]); value != "" && x.Purpose != ForOutput {
+			return x.insert(found, part[1], value)
 		}
 		return x.unset(found, part[1])
 	}
@@ -196,31 +222,40 @@ func (x *expander) bare(found string, alone bool, in field) string {
 }
 
 func (x *expander) lookup(found, name string) (string, bool) {
-	value, ok := x.own[name]
-	switch {
-	case ok && x.Literal && found[0] == '$':
-		return found, true
-	case ok:
-		return value, !x.Literal
+	switch x.Purpose {
+	case ForPackage:
+		return x.lookupForPackage(found, name)
+	case ForOutput:
+		return found, found == privateHome
+	case AsClient:
 	}
-	value = x.value(name)
-	return value, value != ""
+	if value, ok := x.own[name]; ok {
+		return value, true
+	}
+	value := x.value(name)
+	if value == "" {
+		return "", false
+	}
+	return x.insert(found, name, value), true
 }
 
 // file returns the content of a file, but only for a client that would also read the file.
 func (x *expander) file(found, path string) string {
-	if x.Literal || x.client != opencode && x.client != windsurf {
+	if x.Purpose == ForOutput || x.client != opencode && x.client != windsurf {
 		return x.report(Placeholder{Text: found, Problem: "only opencode.json and Windsurf's mcp_config.json can use"})
 	}
-	value, err := x.fileValue(x.text(path, script))
+	value, err := x.fileValue(x.localPath(path))
 	if err != nil {
 		return x.report(Placeholder{Text: found, Problem: "cannot be read: " + err.Error()})
 	}
 	x.Files = append(x.Files, path)
-	return value
+	return x.insert(found, "", value)
 }
 
 func (x *expander) unset(found, name string) string {
+	if x.Purpose == ForPackage && x.refersToMachine(name) {
+		return x.report(Placeholder{Text: found, Problem: isLocal})
+	}
 	if strings.HasPrefix(name, "workspace") {
 		name = ""
 	}
@@ -229,7 +264,7 @@ func (x *expander) unset(found, name string) string {
 
 // report records p, unless it is literal text, and returns the text that stays in place.
 func (x *expander) report(p Placeholder) string {
-	if !literal.MatchString(p.Text) && !slices.Contains(x.Unresolved, p) {
+	if !clientfile.IsLiteral(p.Text) && !slices.Contains(x.Unresolved, p) {
 		x.Unresolved = append(x.Unresolved, p)
 	}
 	return p.Text

@@ -29,7 +29,7 @@ func (x *expander) value(name string) string {
 		}
 	}
 	value := x.getenv(name)
-	if value == "" && x.client == gemini && !x.Literal {
+	if value == "" && x.client == gemini && x.Purpose != ForOutput {
 		return x.geminiVariables(name)[name]
 	}
 	return value
@@ -59,7 +59,7 @@ func (x *expander) continueSecret(name string) string {
 func (x *expander) dotEnv(dir, wanted string) map[string]string {
 	path := filepath.Join(dir, ".env")
 	text, err := readFile(path, maxValueFile)
-	if invalid, ok := errors.AsType[*savedfile.Error](err); ok && !x.Literal {
+	if invalid, ok := errors.AsType[*savedfile.Error](err); ok && x.Purpose != ForOutput {
 		x.report(Placeholder{Text: path, Problem: "cannot be read: " + invalid.Error()})
 	}
 	if err != nil {
@@ -67,7 +67,7 @@ func (x *expander) dotEnv(dir, wanted string) map[string]string {
 	}
 	variables, unclear := clientfile.Variables(text)
 	for _, line := range unclear {
-		if (line.Name == wanted || line.Name == "") && !x.Literal {
+		if (line.Name == wanted || line.Name == "") && x.Purpose != ForOutput {
 			x.report(Placeholder{Text: path, Problem: "cannot be read: " + line.Error()})
 			break
 		}

@@ -32,9 +32,7 @@ const (
 type Workspace struct {
 	Folder string // project directory; "" for a user-level file or standard input
 
-	// Literal leaves references to files, secrets and a server's own variables unexpanded, for
-	// output that must not contain secrets.
-	Literal bool
+	Purpose Purpose
 
 	client   client
 	settings any    // the file, if it is JSON

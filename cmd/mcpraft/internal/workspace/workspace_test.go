@@ -2,8 +2,10 @@ package workspace
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -98,10 +100,42 @@ func TestPlaceholdersAreToldFromLiteralText(t *testing.T) {
 
 func TestLiteralExpansionRevealsNoSecret(t *testing.T) {
 	w := open(t, "opencode.json", map[string]string{"key": "hidden", ".continue/.env": "A=hidden"})
-	w.Literal = true
+	w.Purpose = ForOutput
 	x := w.Expand(clientfile.Named{Args: []string{"{file:key}", "${{ secrets.A }}", "{env:OWN}"}, Env: map[string]string{"OWN": "hidden"}})
 	if args, _ := json.Marshal(x.Args); strings.Contains(string(args), "hidden") || len(x.Unresolved) != 3 {
 		t.Errorf("args = %s with %v", args, x.Unresolved)
+	}
+}
+
+func TestOutputRetainsEveryReference(t *testing.T) {
+	w := open(t, "p/.gemini/settings.json", nil)
+	w.Purpose = ForOutput
+	args := []string{"${KEY}", "$KEY", "https://a.example/?k=${env:KEY}", "${KEY:-none}", "${workspaceFolder}/a", "${userHome}", "~/a"}
+	x := w.Expand(clientfile.Named{Command: "~/bin/${NAME}", Args: args, Dir: "${workspaceFolder}"})
+	if !slices.Equal(x.Args, args) || x.Command != "~/bin/${NAME}" || x.Dir != "${workspaceFolder}" {
+		t.Errorf("got %+v", x.Entry)
+	}
+}
+
+func TestAPackageGetsNoValueThatDescribesThisMachine(t *testing.T) {
+	w := open(t, "p/.mcp.json", nil)
+	w.Purpose = ForPackage
+	env := map[string]string{"KEY": "k", "HOME": w.home, "PWD": "/nowhere", "CONFIG": w.home + "/config", "ELSEWHERE": t.TempDir()}
+	w.getenv = func(name string) string { return env[name] }
+	x := w.Expand(clientfile.Named{
+		Args: []string{"${userHome}${/}a", "--zone=${env:KEY}", "${FILE}", "${PWD:-/srv}", "postgres://ann:literal@${TOKEN}/db"},
+		Env:  map[string]string{"FILE": "${env:HOME}/${KEY}", "TOKEN": "a${KEY}"},
+	})
+	wantArgs := []string{"${HOME}/a", "--zone=${KEY}", "${HOME}/${KEY}", "/srv", "postgres://ann:literal@ak/db"}
+	wantEnv := map[string]string{"FILE": "${HOME}/${KEY}", "TOKEN": "ak", "KEY": "k"}
+	if !slices.Equal(x.Args, wantArgs) || !maps.Equal(x.Env, wantEnv) || len(x.Unresolved) > 0 {
+		t.Errorf("got %+v with %v", x.Entry, x.Unresolved)
+	}
+	for _, text := range []string{"${workspaceFolder}", "${workspaceFolderBasename}", "${PWD}", "${env:APPDATA}", "${CONFIG}", "${ELSEWHERE}"} {
+		x := w.Expand(clientfile.Named{Args: []string{text}, Env: map[string]string{"A": text}})
+		if len(x.Unresolved) != 1 || x.Unresolved[0].Problem != isLocal || x.Args[0] != text || x.Env["A"] != text {
+			t.Errorf("%s gives %+v with %v", text, x.Entry, x.Unresolved)
+		}
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 )
 
 // selectRunner completes a request for a package with its transport and its runner. It prefers the upstream's
@@ -38,6 +39,9 @@ func selectRunner(ctx context.Context, c *operation.Call, r *adminapi.PutUpstrea
 	old, err := operation.Optional(view.Upstream(0, r.Alias))
 	if err != nil {
 		return err
+	}
+	if name.Version == "" && old.Package != nil { // only a version, a tag or a range asks for an upgrade
+		r.Package = serverentry.RetainedVersion(r.Package, old.Package.Source.Name)
 	}
 	var allowing []string
 	for m, err := range view.Members() {
@@ -93,8 +97,14 @@ func checkPackage(u *record.Upstream, resolves bool) error {
 	}
 	shown := redact.Metadata(p.Env)
 	for _, name := range slices.Sorted(maps.Keys(p.Env)) {
-		if value := p.Env[name]; value != "" && literal(value) && shown[name] != value || literalSecret.MatchString(value) {
-			return fault.InvalidField(fmt.Sprintf("env.%.128s", name), "must not contain a secret").WithHint(sealed)
+		value := p.Env[name]
+		field := fmt.Sprintf("env.%.128s", name)
+		if !literal(value) && literalSecret.MatchString(value) {
+			return fault.InvalidField(field, "must not contain a secret, because a value with a reference is not sealed").
+				WithHint("write the whole value without references, or move the secret to a variable of its own and write ${NAME}")
+		}
+		if value != "" && literal(value) && shown[name] != value || literalSecret.MatchString(value) {
+			return fault.InvalidField(field, "must not contain a secret").WithHint(sealed)
 		}
 	}
 	return nil

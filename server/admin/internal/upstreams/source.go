@@ -98,8 +98,8 @@ func (h *Handlers) sourceEntry(ctx context.Context, c *operation.Call, r *admina
 	return adminapi.SourceEntry{Source: selected[0].Name, Entry: body}, info, e.CheckNotDeleted()
 }
 
-// planEntryRequest serves the console. The CLI plans locally, so that the secrets for a command file never
-// reach the API.
+// planEntryRequest converts an entry or a line. The CLI plans an entry locally, so that the secrets for a command
+// file never reach the API.
 type planEntryRequest struct {
 	adminapi.EntryReference
 	Variant     int               `json:"variant,omitempty"` // defaults to the preferred variant
@@ -109,10 +109,20 @@ type planEntryRequest struct {
 	// The upstream will have a login, which replaces the entry's keys. Its other headers stay.
 	Login bool `json:"login,omitempty"`
 
-	// An npx or uvx line to convert, instead of an entry. It can start with variables.
-	Line string `json:"line,omitempty"`
+	adminapi.LineSpec // instead of an entry
+}
 
-	Variables []string `json:"variables,omitempty"` // for the line, as NAME=VALUE
+// onlyConverts reports whether r has words or variables, whose conversion reads nothing of the cluster.
+func (r *planEntryRequest) onlyConverts() bool {
+	return r.Name == "" && r.Line == "" && len(r.Words)+len(r.Variables) > 0
+}
+
+// About lets everyone who can add or change an upstream convert its words.
+func (r *planEntryRequest) About() adminapi.Resource {
+	if r.onlyConverts() {
+		return adminapi.Resource{Own: true}
+	}
+	return r.EntryReference.About()
 }
 
 type entryPlan struct {
@@ -122,9 +132,9 @@ type entryPlan struct {
 }
 
 func (h *Handlers) planEntry(ctx context.Context, c *operation.Call, r *planEntryRequest) (result entryPlan, info adminapi.Info, err error) {
-	if r.Line != "" {
-		result.Launch, err = serverentry.ParseLine(r.Line, r.Variables)
-		if err != nil {
+	if r.Line != "" || r.onlyConverts() {
+		result.Launch, err = serverentry.ParseLine(r.LineSpec)
+		if err != nil || r.onlyConverts() {
 			return result, info, err
 		}
 		// The user learns that no runner allows the package before entering its secrets.

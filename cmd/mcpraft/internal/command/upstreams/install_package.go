@@ -36,6 +36,7 @@ func (in *installation) checkLaunch() error {
 // installPackage asks for the inputs, and saves the package of the plan. in.spec has the variables to retain.
 func (in *installation) installPackage(ctx context.Context, c *adminapi.Client) (err error) {
 	s, spec, o := in.save, &in.spec, &in.options
+	s.client = c
 	if err := in.checkLaunch(); err != nil {
 		return err
 	}

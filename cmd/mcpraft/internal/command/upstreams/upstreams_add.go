@@ -59,10 +59,10 @@ retried on another.
 --balance spreads new sessions and stateless calls over replicas instead: the URLs, or all
 their addresses in DNS. A session or task stays with its replica, through any node.
 
-A stdio server has no URL. An npx or uvx line after "--" becomes a package at an exact
-version, which the nodes' configuration must allow (mcpraft init --packages). A node
-installs and starts it before anything is saved. --env values are sealed, and an argument
-can refer to one as '${NAME}'. Any other program must be a command in the nodes'
+A stdio server has no URL. An npx, uvx or equivalent line after "--" becomes a package at
+an exact version, which the nodes' configuration must allow (mcpraft init --packages). A
+node installs and starts it before anything is saved. --env values are sealed, and an
+argument can refer to one as '${NAME}'. Any other program must be a command in the nodes'
 configuration, and the CLI prints the lines to add there.
 
 With a local mcpraft dev cluster, any program after "--" and the --env variables are
@@ -129,8 +129,11 @@ standard error. A server that does not respond stays registered and is retried.`
 				return err
 			}
 			spec.ForwardHeaders = more.forward
-			if err := save.check(cmd, &spec); err != nil {
-				return err
+			needsNode := save.runsPackage(cmd, &spec) && !more.print
+			if !needsNode {
+				if err := save.check(cmd, &spec); err != nil {
+					return err
+				}
 			}
 			if more.print {
 				return save.print(cmd, spec)
@@ -139,6 +142,13 @@ standard error. A server that does not respond stays registered and is retried.`
 				var old adminapi.Upstream
 				if len(program) > 0 || more.ifRevision != 0 {
 					if old, err = checkPut(ctx, c, args[0], more.ifRevision); err != nil {
+						return err
+					}
+				}
+				if needsNode {
+					save.client = c
+					spec.Package = old.Package // its version can stay
+					if err := save.check(cmd, &spec); err != nil {
 						return err
 					}
 				}

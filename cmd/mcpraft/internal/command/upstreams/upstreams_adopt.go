@@ -145,8 +145,11 @@ func (r *importRun) identical(ctx context.Context, u adminapi.Upstream, from wor
 		return true // each client runs its own definition
 	}
 	if l := r.launchOf(s); l != nil && u.Package != "" {
-		if l.SetVariables(environmentOf(s)) != nil || !maps.Equal(l.Env, u.Env) || len(l.Secrets) == 0 {
-			return len(s.Env) == len(u.Env) && maps.Equal(l.Env, u.Env) && u.Credential == ""
+		if !maps.Equal(l.Env, u.Env) {
+			return false
+		}
+		if len(l.Secrets) == 0 {
+			return u.Credential == ""
 		}
 		return r.yes && ownsecret.Variables.Is(u.Alias, u.Credential) && isSealedAs(ctx, r.c, u.Credential, ownsecret.VariablesCredential(l.Secrets))
 	}

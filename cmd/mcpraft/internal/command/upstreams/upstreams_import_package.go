@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
 	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -13,12 +15,42 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 )
 
+func wordsOf(s clientfile.Named) []string { return append([]string{s.Command}, s.Args...) }
+
+func lineOf(s clientfile.Named) adminapi.LineSpec {
+	return adminapi.LineSpec{Words: wordsOf(s), Variables: environmentOf(s)}
+}
+
+// withPrivateHome returns s with ${HOME} for each spelling of the home in its arguments and variables.
+func withPrivateHome(s clientfile.Named) clientfile.Named {
+	s.Args = cli.Map(s.Args, serverentry.WithPrivateHome)
+	s.Env = maps.Clone(s.Env)
+	for name, value := range s.Env {
+		s.Env[name] = serverentry.WithPrivateHome(value)
+	}
+	return s
+}
+
+// purposeOf decides whether a stdio server for the nodes becomes a package, or needs lines in their configuration.
+func purposeOf(from workspace.Workspace, s clientfile.Named) workspace.Purpose {
+	from.Purpose = workspace.ForPackage
+	line := lineOf(from.Expand(s).Named)
+	if !serverentry.IsLaunch(line.Words) {
+		return workspace.ForOutput
+	}
+	_, err := serverentry.ParseLine(line)
+	if fault.StepOf(err) == fault.StepAddCommand {
+		return workspace.ForOutput
+	}
+	return workspace.ForPackage
+}
+
 // launchOf returns the package of a server, or nil unless the nodes will install it.
 func (r *importRun) launchOf(s clientfile.Named) *serverentry.Launch {
 	if s.URL != "" || r.file != "" {
 		return nil
 	}
-	l, _ := serverentry.ParseLaunch(append([]string{s.Command}, s.Args...)) // any other program needs a command
+	l, _ := serverentry.ParseLine(lineOf(s)) // importPackage reports the error
 	return l
 }
 
@@ -27,19 +59,15 @@ func sameArguments(given, stored []string) bool {
 	return slices.EqualFunc(given, stored, func(a, b string) bool { return a == b || strings.Contains(b, "${"+serverentry.ArgumentPrefix) })
 }
 
-// importPackage adds a server as a package. written has its arguments before their expansion, which can insert secrets.
-func (r *importRun) importPackage(ctx context.Context, s clientfile.Named, written, files []string, i *imported) error {
-	l, err := serverentry.ParseLaunch(append([]string{s.Command}, s.Args...))
-	if err == nil {
-		err = l.SetVariables(environmentOf(s))
-	}
+// importPackage adds a server as a package. Its values reach a node only after the user has agreed to seal them, so
+// the steps before that run the node's parser here.
+func (r *importRun) importPackage(ctx context.Context, s clientfile.Named, files []string, i *imported) error {
+	l, err := serverentry.ParseLine(lineOf(s))
 	if err != nil {
 		return r.skipPackage(i, err)
 	}
-	for n, arg := range s.Args[len(s.Args)-len(l.Args):] {
-		if !slices.Contains(written, arg) {
-			l.SealArgument(n)
-		}
+	if s.Dir != "" {
+		i.note("its cwd is not used, because a package runs in its private home")
 	}
 	i.Target = l.Package
 	names := strings.Join(slices.Sorted(maps.Keys(l.Secrets)), ", ")
@@ -57,12 +85,18 @@ func (r *importRun) importPackage(ctx context.Context, s clientfile.Named, writt
 		return nil
 	}
 	return r.addFiltered(ctx, s, i, func() error {
-		spec, save := adminapi.UpstreamSpec{Env: l.Env}, &upstreamSave{app: r.app, alias: i.Alias, launch: l}
+		l, err := parseLine(ctx, r.c, lineOf(s))
+		if err != nil {
+			return r.skipPackage(i, err)
+		}
+		spec := adminapi.UpstreamSpec{Env: l.Env}
+		save := &upstreamSave{app: r.app, alias: i.Alias, launch: l}
 		l.Describe(&spec)
 		if _, err := save.put(ctx, r.c, adminapi.Upstream{}, spec, 0); err != nil {
 			return r.skipPackage(i, err)
 		}
-		if i.Result = "added"; names != "" {
+		i.Result = "added"
+		if names != "" {
 			i.Credential = ownsecret.Variables.Name(i.Alias)
 			i.Reason = "sealed the value of " + names + " as credential " + i.Credential
 		}

@@ -12,13 +12,14 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 )
 
-// placeholderHint explains how to provide the value of every unresolved placeholder.
-func placeholderHint(x *workspace.Expansion) string {
+// placeholderHint explains how to provide the value of every unresolved placeholder. written is the server
+// before its expansion, which can insert secrets.
+func placeholderHint(x *workspace.Expansion, written clientfile.Named) string {
 	var variables, others, steps []string
 	for _, p := range x.Unresolved {
 		switch {
-		case p.Prompted && len(x.Files) == 0: // the command would show the content of the files
-			return promptHint(x.Named, x.Unresolved)
+		case p.Prompted:
+			return promptHint(written, x.Unresolved)
 		case p.Variable == "":
 			others = append(others, p.Text)
 		case !slices.Contains(variables, p.Variable):
@@ -66,10 +67,8 @@ func promptHint(s clientfile.Named, unresolved []workspace.Placeholder) string {
 		for _, name := range slices.Sorted(maps.Keys(s.Env)) {
 			words = append(words, "--env", shell.Quote(name+"="+value(s.Env[name])))
 		}
-		words = append(words, "--", shell.Quote(replace(s.Command)))
-		for _, arg := range s.Args {
-			words = append(words, shell.Quote(replace(arg)))
-		}
+		program := withoutKeys(cli.Map(wordsOf(s), replace))
+		words = append(words, "--", shell.Join(program...))
 	}
 	commands := append(filterCommands(alias, s.Tools), strings.Join(words, " "))
 	return "the client prompts for " + advice + " and run: " + strings.Join(commands, " && ")

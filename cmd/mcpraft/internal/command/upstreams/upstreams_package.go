@@ -27,28 +27,12 @@ func (s *upstreamSave) runsPackage(cmd *cobra.Command, spec *adminapi.UpstreamSp
 	return spec.Package != "" || converts && spec.Transport == record.TransportStdio && serverentry.IsLaunch(s.program)
 }
 
-// convertProgram applies the npx or uvx line and the variables to spec. It can be called again.
-func (s *upstreamSave) convertProgram(cmd *cobra.Command, spec *adminapi.UpstreamSpec) (err error) {
-	if s.launch = cmp.Or(s.launch, serverentry.NewLaunch()); len(s.program) > 0 {
-		if s.launch, err = serverentry.ParseLaunch(s.program); err != nil {
-			return err
-		}
-		cli.SetIf(&spec.Command, "", spec.Package == "" && !cmd.Flags().Changed("command")) // a fixed command is no runner
-		s.launch.Describe(spec)
-		spec.Origin = nil // the entry no longer describes it
-	}
-	return s.describeVariables(cmd, spec)
-}
-
-// describeVariables adds the variables from the flags to s.launch, and puts its public variables in spec.
-func (s *upstreamSave) describeVariables(cmd *cobra.Command, spec *adminapi.UpstreamSpec) error {
+// convertProgram applies the line and the variables to s.launch and spec. It can be called again.
+func (s *upstreamSave) convertProgram(cmd *cobra.Command, spec *adminapi.UpstreamSpec) error {
 	if flags := slices.Concat(s.sandbox.given, s.sandbox.unset); len(flags) > 0 {
 		return fault.New(fault.Invalid, "cannot use --%s for a package: only its runner has a sandbox", flags[0]).
 			WithStep(fault.StepConfigure).
 			WithHint("omit the flag; an operator can change the sandbox in upstreams.commands.%s", cmp.Or(spec.Command, "RUNNER"))
-	}
-	if err := s.launch.SetVariables(s.env); err != nil {
-		return fault.New(fault.Invalid, "cannot use --env: %s", fault.As(err).Message).WithHint("%s", cmp.Or(fault.As(err).Hint, "use --env NAME or --env NAME=VALUE"))
 	}
 	switch l := s.accounts; {
 	case l == nil:
@@ -58,12 +42,67 @@ func (s *upstreamSave) describeVariables(cmd *cobra.Command, spec *adminapi.Upst
 	case spec.PersonalEnv == "":
 		return cli.UsageError(cmd, errors.New("--personal-key requires the name of the package's variable"))
 	}
+	parsed, err := s.parse(cmd.Context(), spec)
+	if err != nil {
+		return err
+	}
+	switch {
+	case len(s.program) > 0:
+		s.launch = parsed
+		cli.SetIf(&spec.Command, "", spec.Package == "" && !cmd.Flags().Changed("command")) // a fixed command is no runner
+		s.launch.Describe(spec)
+		spec.Origin = nil // the entry no longer describes it
+	case s.launch == nil:
+		s.launch = parsed
+	default:
+		s.launch.AddVariables(parsed)
+	}
 	env := make(map[string]string)
 	maps.Copy(env, spec.Env)
 	maps.DeleteFunc(env, func(name, _ string) bool { return s.replacesVariable(name) })
 	maps.Copy(env, s.launch.Env)
 	spec.Env = env
 	return nil
+}
+
+// parse converts the line and the variables of the command, for the package that spec has so far.
+func (s *upstreamSave) parse(ctx context.Context, spec *adminapi.UpstreamSpec) (*serverentry.Launch, error) {
+	known, err := s.knownVariables(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	line := adminapi.LineSpec{Words: s.program, Variables: s.env, Known: known, Current: spec.Package}
+	parsed, err := parseLine(ctx, s.client, line)
+	if err != nil && hasField(err, "variables[") {
+		e := fault.As(err)
+		return nil, fault.New(fault.Invalid, "cannot use --env: %s", e.Message).WithHint("%s", cmp.Or(e.Hint, "use --env NAME or --env NAME=VALUE"))
+	}
+	return parsed, err
+}
+
+// knownVariables returns the names of the variables that the package has besides those of the command.
+func (s *upstreamSave) knownVariables(ctx context.Context, spec *adminapi.UpstreamSpec) (names []string, err error) {
+	hasReference := func(text string) bool { return strings.Contains(text, "$") }
+	if !slices.ContainsFunc(slices.Concat(s.program, s.env), hasReference) {
+		return nil, nil
+	}
+	if spec.PersonalEnv != "" {
+		names = append(names, spec.PersonalEnv)
+	}
+	if s.launch != nil && len(s.program) == 0 { // from a registry entry
+		names = slices.AppendSeq(names, maps.Keys(s.launch.Secrets))
+	}
+	if s.client == nil {
+		return names, nil
+	}
+	for _, credential := range []string{spec.Credential, spec.HeaderCredential} { // personal keys move them to the second
+		stored, err := sealedVariables(ctx, s.client, credential)
+		if err != nil && fault.Of(err) != fault.Forbidden {
+			return nil, err
+		}
+		names = append(names, stored...)
+	}
+	return names, nil
 }
 
 // replacesVariable reports whether the command gives or removes a variable.
@@ -93,29 +132,14 @@ func sealedVariables(ctx context.Context, c *adminapi.Client, credential string)
 	return stored.Variables, err
 }
 
-// addVariables adds the variables of the command to secrets. Those that refer to a stored variable become public.
-func (s *upstreamSave) addVariables(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec, secrets *adminapi.UpstreamSecrets) error {
-	if len(s.env) > 0 {
-		credential := *variablesField(spec)
-		if s.keep && old.Package != "" && (old.PersonalEnv == "") != (spec.PersonalEnv == "") { // the node moves them to the other field
-			credential = *variablesField(old)
-		}
-		stored, err := sealedVariables(ctx, c, credential)
-		if err != nil {
-			return err
-		}
-		if err := s.launch.SetVariables(s.env, append(stored, spec.PersonalEnv)...); err != nil {
-			return err
-		}
-		maps.Copy(spec.Env, s.launch.Env)
-	}
+// addVariables adds the variables that the command seals or removes to secrets.
+func (s *upstreamSave) addVariables(old *adminapi.UpstreamSpec, secrets *adminapi.UpstreamSecrets) {
 	secrets.Variables = s.launch.Secrets
 	for _, name := range s.unsetEnv {
 		if _, wasPublic := old.Env[name]; !wasPublic {
 			secrets.RemoveVariables = append(secrets.RemoveVariables, name)
 		}
 	}
-	return nil
 }
 
 // printVariables returns the document for the secrets of a package, if it needs a new credential.
@@ -147,6 +171,8 @@ func (s *upstreamSave) notePackage(ctx context.Context, c *adminapi.Client, old,
 	read := &adminapi.UpstreamRequest{Consistency: adminapi.Linearizable, Alias: s.alias}
 	switch u, _, err := c.Upstream(ctx, read); {
 	case err != nil: // the change has succeeded
+	case old.Package == u.Package && len(s.program) > 0:
+		s.app.Note("%s still runs %s; to change its version, run: mcpraft upstreams upgrade %[1]s", s.alias, u.Package)
 	case old.Package == "" || old.Package == u.Package:
 		s.app.Note("%s runs %s", s.alias, u.Package)
 	default:
@@ -165,6 +191,7 @@ func (in *installation) upgradeVersion(ctx context.Context, c *adminapi.Client, 
 		return cli.UsageError(in.cmd, fmt.Errorf("--%s applies only to a server from a registry entry; use --to, or mcpraft upstreams set", flag))
 	}
 	s := in.save
+	s.client = c
 	p, _ := record.ParsePackage(in.old.Package) // it is stored
 	p.Version = cmp.Or(to, "latest")
 	if _, err := record.ParsePackage(p.String()); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os/exec"
+	"path"
 	"slices"
 	"strings"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 )
 
 // splitProgram splits args at "--".
@@ -30,7 +32,7 @@ func splitProgram(cmd *cobra.Command, args []string) (before, program []string) 
 // checkProgram rejects shell syntax that exec does not support: a leading variable assignment, or a
 // whole command line in one argument.
 func checkProgram(cmd *cobra.Command, program []string) error {
-	if len(program) == 0 {
+	if len(program) == 0 || serverentry.IsLaunch(program) {
 		return nil
 	}
 	name, _, _ := strings.Cut(program[0], "=")
@@ -40,7 +42,7 @@ func checkProgram(cmd *cobra.Command, program []string) error {
 	case isAssignment(program[0]):
 		return cli.UsageError(cmd, fmt.Errorf("%s is an environment variable, not a program: pass it before -- as --env %s", name, shell.Quote(name+"=VALUE")))
 	case len(program) == 1 && strings.Contains(program[0], " "):
-		return cli.UsageError(cmd, fmt.Errorf("program %q not found: after --, do not quote the program and its arguments as one string", program[0]))
+		return cli.UsageError(cmd, fmt.Errorf("program %q not found: after --, do not quote the program and its arguments as one string", withoutKeys(program)[0]))
 	}
 	return nil
 }
@@ -116,9 +118,12 @@ func (e *remoteCommandError) Report() string { return e.lines }
 // newRemoteCommandError returns the error for a program given for a cluster that is not a local dev
 // cluster.
 func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
-	alias, program := save.alias, save.program
+	alias := save.alias
+	program, variables := cutEnv(save.program)
+	advice := maskAdvice(program) + serverentry.PackageHint + "; otherwise "
+	program = withoutKeys(program)
 	s := clientfile.Named{Command: program[0], Args: program[1:], Env: make(map[string]string)}
-	for _, variable := range save.env {
+	for _, variable := range slices.Concat(variables, save.env) {
 		name, value, _ := strings.Cut(variable, "=")
 		s.Env[name] = value
 	}
@@ -133,7 +138,7 @@ func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
 		if save.sandbox.empty() && with == "--command "+command {
 			define, e.lines = "run "+initCommandLine(dir, command, s.Env, program), ""
 		}
-		e.err.WithHint("%s; %s, then run: %s", define, cli.InstallBundles, rebuildCommandLine(cmd, alias, with))
+		e.err.WithHint("%s%s; %s, then run: %s", advice, define, cli.InstallBundles, rebuildCommandLine(cmd, alias, with))
 		return e
 	}
 	apply := "run mcpraft config reload"
@@ -143,10 +148,23 @@ func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
 	return &remoteCommandError{
 		fault.New(fault.Unsupported, "cannot add a program directly: this is not a local mcpraft dev cluster; add these lines to the nodes' configuration").
 			WithStep(fault.StepConfigure).
-			WithHint("add the lines to each node that should run the server, %s, then run: %s", apply, rebuildCommandLine(cmd, alias, with)).
+			WithHint("%sadd the lines to each node that should run the server, %s, then run: %s", advice, apply, rebuildCommandLine(cmd, alias, with)).
 			WithDetail("config", lines),
 		lines,
 	}
+}
+
+// cutEnv returns the program that env starts and its variables, whose values belong in files. It does not change
+// any other program.
+func cutEnv(words []string) (program, variables []string) {
+	if path.Base(words[0]) != "env" {
+		return words, nil
+	}
+	start := 1 + slices.IndexFunc(words[1:], func(word string) bool { return !isAssignment(word) })
+	if start == 0 || strings.HasPrefix(words[start], "-") {
+		return words, nil
+	}
+	return words[start:], words[1:start]
 }
 
 // initCommandLine returns the command that adds a program to the directory of mcpraft init. It omits

@@ -16,7 +16,7 @@ import (
 // put saves spec and its secrets in one request. With s.keep, the request has only the differences from old. Otherwise
 // it replaces old if ifRevision is not 0. If the cluster rejects it, put restores the program in the command file.
 func (s *upstreamSave) put(ctx context.Context, c *adminapi.Client, old adminapi.Upstream, spec adminapi.UpstreamSpec, ifRevision uint64) (cli.Change, error) {
-	secrets, err := s.secrets(ctx, c, &old.UpstreamSpec, &spec)
+	secrets, err := s.secrets(&old.UpstreamSpec, &spec)
 	if err != nil {
 		return cli.Change{}, err
 	}
@@ -57,7 +57,7 @@ func (s *upstreamSave) put(ctx context.Context, c *adminapi.Client, old adminapi
 }
 
 // secrets returns the changes of the command to the upstream's own credentials.
-func (s *upstreamSave) secrets(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) (_ *adminapi.UpstreamSecrets, err error) {
+func (s *upstreamSave) secrets(old, spec *adminapi.UpstreamSpec) (_ *adminapi.UpstreamSecrets, err error) {
 	secrets := secretsOf(s.headers)
 	secrets.KeepCredential = s.keep && s.withCredential && len(s.headers) > 0
 	secrets.RemoveHeaders = slices.Clone(s.unsetHeaders)
@@ -76,9 +76,9 @@ func (s *upstreamSave) secrets(ctx context.Context, c *adminapi.Client, old, spe
 		}
 	}
 	if s.launch != nil {
-		err = s.addVariables(ctx, c, old, spec, secrets)
+		s.addVariables(old, secrets)
 	}
-	return secrets, err
+	return secrets, nil
 }
 
 // send makes the request of put. It repeats the request with each confirmation that the node needs and the user gives.

@@ -52,8 +52,9 @@ It asks for confirmation before a name moves to another request. --dry-run shows
 --unset set=NAME removes a constant.
 
 For a package, and with a local mcpraft dev cluster, the line after "--" replaces the program
-of a stdio server, and --env sets its individual environment variables. With mcpraft dev,
---read, --write and --allow-host replace the whole list in its sandbox.`,
+of a stdio server, and --env sets its individual environment variables. A package retains
+its version, unless the line has an exact version. With mcpraft dev, --read, --write and
+--allow-host replace the whole list in its sandbox.`,
 		Example: `  mcpraft upstreams set search --request-timeout 5m
   mcpraft upstreams set search --url https://new.example/mcp --unset request-timeout
   mcpraft upstreams set tracker --header "Authorization: Bearer $API_KEY"
@@ -119,6 +120,7 @@ of a stdio server, and --env sets its individual environment variables. With mcp
 				return api.replaceOperations(u)
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
+				save.client = c
 				if more.openAPI.dryRun {
 					return api.preview(ctx, c, fields)
 				}
