@@ -227,8 +227,7 @@ test('interpret sends only names to a registry', () => {
 	for (const [kind, texts] of Object.entries({
 		name: ['github', 'io.github.example/crm', 'com.example/mcp', '@example/crm'],
 		command: ['files'],
-		package: ['npx -y crm', 'KEY=1 uvx crm', 'npx mcp-remote https://example.com'],
-		program: ['crm secret', './crm', '/usr/bin/crm', '~/crm', 'C:\\crm.exe'],
+		program: ['npx -y crm', 'KEY=1 uvx crm', 'npx mcp-remote https://example.com', 'crm secret', './crm', '/usr/bin/crm', '~/crm', 'C:\\crm.exe'],
 		url: ['localhost', 'localhost/mcp', 'crm:8080', 'mcp.example.com', 'app.example.com/mcp', 'crm.corp/mcp', 'com.example/mcp?key=1', '10.0.0.1/mcp',
 			'app.example.de/key', 'eu.acme.cloud/KEY123', 'dev.corp/mcp', 'crm-mcp/mcp', 'com.example/sk_live_abc'],
 	})) for (const text of texts) assert.equal(interpret(text, ['files']).kind, kind, text);

@@ -54,8 +54,12 @@ assert.equal(await dialog.getByLabel('URL, command or name').count(), 1);
 assert.doesNotMatch(await mcpraft('credentials', 'ls'), /env-other/);
 await click(dialog, 'Cancel');
 
-step('a pasted line asks for the variables that it refers to');
-await addServer(page, "npx -y notes-mcp '${DB_URL}'");
+step('a damaged line is rejected, and another line asks for the variables that it refers to');
+await addServer(page, 'npx -y notes-mcp --token “planted”');
+await dialog.getByText('curly quotes around its value').waitFor();
+await inspect(page, 'package-damaged');
+await click(dialog, 'Cancel');
+await addServer(page, '$ pnpm dlx notes-mcp "$DB_URL"');
 await dialog.getByLabel('Value of variable 1').fill('planted-4');
 await inspect(page, 'package-line');
 await click(dialog, 'Add server');

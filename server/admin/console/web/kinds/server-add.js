@@ -52,14 +52,18 @@ export function AddServer({ openForm }) {
 	const text = input.trim();
 	const entry = interpret(text, commands);
 
+	const [submitted, setSubmitted] = useState('');
+	const needsCommand = submitted === text && error?.details?.field === 'line' && error.details.step === 'add_command';
+
 	const next = (/** @type {Event} */ e) => {
 		e.preventDefault();
+		setSubmitted(text);
 		if (!busy) submit(async () => {
 			if (entry.kind === 'command') return openForm({ name: nameFrom(text, taken), values: { transport: 'stdio', command: text, auth: 'none' }, collapsed });
 			if (entry.kind !== 'url') {
 				if (!can('sources.search')) throw new APIError('permission denied: sources.search', { hint: "Enter the server's URL instead, or use the CLI." });
 				if (entry.kind === 'name') return openDialog(FromRegistry, { initial: text });
-				const launch = await parseLine(text);
+				const launch = await parseLine(text); // only a node knows which programs are launchers
 				return open.current && openDialog(FromLine, { line: text, launch, name: nameFrom(programLabel(launch.package.replace(/^\w+:/, '')), taken) });
 			}
 			if (!entry.transport) throw invalidField('url', 'must have a host and no spaces', 'Start it with https://, http://, wss://, ws://, tls:// or tcp://.');
@@ -69,17 +73,17 @@ export function AddServer({ openForm }) {
 	};
 	const help = !text ? 'For example, https://mcp.example.com/mcp, npx -y example-mcp or github.' : {
 		url: 'A node connects to this URL without credentials, and saves nothing.', name: 'The nodes search their registries for this name.',
-		command: "This command is in the nodes' configuration. It starts after you add the server.", program: '',
-		package: 'The nodes install this package, if their configuration allows it.',
+		command: "This command is in the nodes' configuration. It starts after you add the server.",
+		program: 'The nodes install the package of an npx, uvx or equivalent line, if their configuration allows it.',
 	}[entry.kind];
 	const link = (/** @type {string} */ label, /** @type {Proposal} */ proposal) => html`<button type="button" class="link" onClick=${() => openForm(proposal)}>${label}</button>`;
 	return html`<${Dialog} title="Add server" style="medium"><form class="stack" onSubmit=${next}>
 		<${Field} label="URL, command or name" help=${help} error=${errors.url}>${(attributes) => html`<${Input} ...${attributes} autofocus autocapitalize="off" list="commands" readonly=${busy} value=${input} onChange=${setInput} />`}<//>
 		<datalist id="commands">${commands.map((command) => html`<option value=${command} />`)}</datalist>
-		${entry.kind === 'program' && html`<${Banner} title="Add programs with the CLI.">Nodes install only npx and uvx lines. This command adds another program to a local cluster, or prints the steps for other nodes.<//>
+		${needsCommand && html`<${Banner} title="Add this program with the CLI.">Nodes install only packages from npm and PyPI. If the server is published there, enter its npx or uvx line. Otherwise this command adds the program to a local cluster, or prints the steps for other nodes.<//>
 			<${Code} text="mcpraft upstreams add ${nameFrom(programLabel(text), taken)} -- ${text}" />`}
-		${error && html`<${ErrorBanner} error=${error} />`}
+		${error && !needsCommand && html`<${ErrorBanner} error=${error} />`}
 		<div class="row wrap checks">${link('Add a REST API', { values: { transport: 'rest', auth: 'none' } })}${link('Enter all settings', undefined)}</div>
-		<${CloseButton} label="Cancel"><button class="btn primary" disabled=${busy || waiting || !text || entry.kind === 'program'}>${busy ? 'Connecting…' : text && entry.kind === 'name' ? 'Search registries' : 'Continue'}</button><//>
+		<${CloseButton} label="Cancel"><button class="btn primary" disabled=${busy || waiting || !text}>${busy ? 'Connecting…' : text && entry.kind === 'name' ? 'Search registries' : 'Continue'}</button><//>
 	</form><//>`;
 }

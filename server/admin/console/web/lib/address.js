@@ -7,12 +7,11 @@ const isLoopback = (/** @type {string} */ host) => /^(localhost|127\.[\d.]+|\[::
 /**
  * interpret decides what text is. A name is sent to the registries, so text that could hold a secret or a private host is not a name.
  * @param {string} text @param {string[]} commands the names of the commands in the nodes' configuration
- * @returns {{kind: 'url', url: string, transport?: string} | {kind: 'command' | 'package' | 'program' | 'name'}} transport is undefined if the URL is invalid
+ * @returns {{kind: 'url', url: string, transport?: string} | {kind: 'command' | 'program' | 'name'}} transport is undefined if the URL is invalid
  */
 export function interpret(text, commands) {
 	if (commands.includes(text)) return { kind: 'command' };
 	const hasScheme = /^[a-z][a-z0-9+.-]*:\/\//i.test(text);
-	if (/^(\w+=.*\s)?(npx|uvx|uv tool run)\s/s.test(text)) return { kind: 'package' };
 	if (!hasScheme && /\s|^[./~]|^[a-z]:\\/i.test(text)) return { kind: 'program' };
 	// A name is a word, an npm package, or a word under a reversed domain. A long run of characters can be a key.
 	const name = /^(@[a-z0-9-]+\/|io\.github\.[\w-]+\/|(com|org|net|app|dev|[a-z]{2})\.(?!(com|org|net|io|dev|app|ai|internal|local|corp|lan)\/)[a-z0-9-]+\/)?[a-z0-9-]*$/i;
