@@ -26,6 +26,8 @@ type packageCluster struct {
 	registry *packagetest.Registry
 	admin    *adminapi.Client
 	progress atomic.Pointer[string] // of the latest trial
+
+	searchPath string // of the runner
 }
 
 func newPackageCluster(t *testing.T, nodes int, programs ...string) *packageCluster {
@@ -36,7 +38,7 @@ func newPackageCluster(t *testing.T, nodes int, programs ...string) *packageClus
 			prereq.Missing(t, "this test needs %s; run make e2e", program)
 		}
 	}
-	c := &packageCluster{Cluster: clustertest.New(t, "e2e", nodes), registry: packagetest.Start(t)}
+	c := &packageCluster{Cluster: clustertest.New(t, "e2e", nodes), registry: packagetest.Start(t), searchPath: runner.SearchPath()}
 	c.WriteCommands(fmt.Sprintf(`packages:
   packages: ["npm:test-*", "pypi:test*"]
   env: [PATH=%s, npm_config_registry=%s/npm/, UV_DEFAULT_INDEX=%[2]s/simple, REGISTRY_TOKEN=only-for-downloads]

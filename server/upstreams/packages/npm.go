@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -108,7 +107,7 @@ func hadFailedRequest(w *workspace) bool {
 }
 
 func (npm) install(ctx context.Context, w *workspace, name record.PackageName, text []byte) (map[string]program, error) {
-	text, err := withoutRanges(text)
+	text, err := freeze(text)
 	if err != nil {
 		return nil, err
 	}
@@ -156,55 +155,6 @@ func hasPackage(tree fs.FS, dir string) bool {
 	return err == nil
 }
 
-// runScripts runs the install scripts. As npx does, it removes an optional dependency whose script fails.
-func runScripts(ctx context.Context, w *workspace, name record.PackageName, lock *npmLockFile) error {
-	var required []string
-	for _, dir := range slices.Sorted(maps.Keys(lock.Packages)) {
-		e := lock.Packages[dir]
-		if !e.HasScript || !hasPackage(w.FS(), dir) {
-			continue
-		}
-		if !e.Optional {
-			required = append(required, dir)
-			continue
-		}
-		err := rebuild(ctx, w, "running the install scripts of the optional dependency "+nameIn(dir), dir)
-		if _, failed := errors.AsType[*exitError](err); failed {
-			err = removeOptional(w, lock, dir)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if len(required) == 0 {
-		return nil
-	}
-	return rebuild(ctx, w, "running the install scripts of "+name.String(), required...)
-}
-
-// rebuild runs the scripts of the packages in dirs, without the secrets of a download.
-func rebuild(ctx context.Context, w *workspace, step string, dirs ...string) error {
-	c := withoutDownloadSettings(w.runner)
-	c.Env = append(c.Env, "npm_config_dangerously_allow_all_scripts=true") // later versions of npm need it; the sandbox is the boundary
-	args := []string{"rebuild", "--foreground-scripts", "--no-update-notifier"}
-	for _, dir := range dirs {
-		args = append(args, "./"+dir)
-	}
-	return w.run(ctx, c, step, args)
-}
-
-// removeOptional removes an optional package, and the packages that require it.
-func removeOptional(w *workspace, lock *npmLockFile, dir string) error {
-	omitted := map[string]bool{dir: true}
-	lock.addDependents(omitted)
-	for dir := range omitted {
-		if err := w.RemoveAll(dir); err != nil {
-			return fmt.Errorf("cannot remove an optional dependency whose script has failed: %w", err)
-		}
-	}
-	return nil
-}
-
 func npmPrograms(w *workspace, name record.PackageName, lock *npmLockFile) map[string]program {
 	programs := make(map[string]program)
 	dir := "node_modules/" + name.Name
@@ -225,6 +175,7 @@ func npmPrograms(w *workspace, name record.PackageName, lock *npmLockFile) map[s
 
 func (npm) launch(c *process.Command, in *installation, p program) {
 	c.Env = append(c.Env, "PATH="+filepath.Join(in.tree(), "node_modules/.bin")+":"+c.SearchPath())
+	c.Env = append(c.Env, downloadedBrowsers(in.tree())...)
 	if !p.Script {
 		return
 	}

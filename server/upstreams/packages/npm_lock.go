@@ -234,16 +234,23 @@ func editNPMLock(text []byte, edit func(file map[string]any, entries map[string]
 	return edited.Bytes(), err
 }
 
-// withoutRanges returns a lock file in which every dependency accepts any version, so that its entries alone decide what
-// npm installs. npm would otherwise resolve a tag such as "latest" again, and reject the file after the next release.
-func withoutRanges(text []byte) ([]byte, error) {
+// freeze returns a lock file whose entries alone decide what npm installs. npm would otherwise resolve a tag such as
+// "latest" again, and an optional dependency that has no entry, and reject the file if the result differs.
+func freeze(text []byte) ([]byte, error) {
+	lock, err := parseNPMLock(text)
+	if err != nil {
+		return nil, err
+	}
 	return editNPMLock(text, func(_ map[string]any, entries map[string]map[string]any) {
-		for _, entry := range entries {
+		for dir, entry := range entries {
 			for _, field := range []string{"dependencies", "optionalDependencies", "peerDependencies"} {
 				dependencies, _ := entry[field].(map[string]any)
 				for name, value := range dependencies {
 					wanted, _ := value.(string)
 					dependencies[name] = anyVersion(wanted)
+					if _, optional := lock.Packages[dir].OptionalDependencies[name]; optional && lock.find(dir, name) == "" {
+						delete(dependencies, name)
+					}
 				}
 			}
 		}

@@ -56,6 +56,9 @@ func (pypi) runtime(ctx context.Context, runner *process.Command, python string)
 		return r, err
 	}
 	lines, err := query(ctx, runner, r.manager, slices.Concat([]string{"python", "find", "--no-project", "--system", "--no-cache", cmp.Or(python, "3")}, uvOptions)...)
+	if fault.Of(err) == fault.Unavailable {
+		return r, err
+	}
 	if err != nil {
 		return r, fault.New(fault.Unsupported, "Python %s is not installed (%v)", cmp.Or(python, "3"), err).
 			WithHint("install it on the node, or lock the package for the node's Python with: mcpraft upstreams upgrade NAME")

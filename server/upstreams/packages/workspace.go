@@ -212,15 +212,20 @@ func (w *workspace) read(name string, limit int64) ([]byte, error) {
 func query(ctx context.Context, runner *process.Command, path string, args ...string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	cmd, c := exec.CommandContext(ctx, path, args...), withoutDownloadSettings(runner)
+	c := withoutDownloadSettings(runner)
+	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Env, _ = c.Environment() // it names no file
-	cmd.Dir, cmd.WaitDelay = "/", time.Second
+	cmd.Dir = "/"
+	cmd.WaitDelay = time.Second
 	out, err := cmd.Output()
+	if err == nil {
+		return strings.Split(strings.TrimSpace(string(out)), "\n"), nil
+	}
+	if ctx.Err() != nil {
+		return nil, fault.New(fault.Unavailable, "%s did not respond in time; the node may be busy", filepath.Base(path))
+	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("%w: %.200s", err, strings.Join(strings.Fields(string(exit.Stderr)), " "))
 	}
-	if err != nil {
-		return nil, fault.New(fault.Unsupported, "%s failed: %v", filepath.Base(path), err)
-	}
-	return strings.Split(strings.TrimSpace(string(out)), "\n"), nil
+	return nil, fault.New(fault.Unsupported, "%s failed: %v", filepath.Base(path), err)
 }

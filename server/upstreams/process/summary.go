@@ -13,6 +13,8 @@ const (
 	maxWords  = 400 // maximum bytes in a summary of a child's output
 	wordsFrom = 60  // number of recent lines to examine
 	maxBlock  = 12  // maximum lines in one failure report
+
+	maxNPMReport = 300 // lines, including a help text
 )
 
 var (
@@ -27,14 +29,15 @@ var (
 	colorCodes = regexp.MustCompile(`\\x1b\[[0-9;?]*[A-Za-z]`)
 
 	// open matches the names of variables that hold no secret, except possibly a password in a URL.
-	open = regexp.MustCompile(`(?i)(registry|proxy|mirror|index_url|cert|certs|cert_file)$`)
+	open = regexp.MustCompile(`(?i)(registry|proxy|mirror|index_url|cert|certs|cert_file|cafile|cainfo|ca_bundle|roots_file_path|^NODE_OPTIONS|^PYTHONPATH)$`)
 
 	// groupSeparator and groupMargin match the frame that Python draws around the errors of an exception group.
 	groupSeparator = regexp.MustCompile(`^\s+\+(-\+)?-{8,}( \S+ -{8,})?$`)
 	groupMargin    = regexp.MustCompile(`^\s+[|+] ?`)
 
-	stamp    = regexp.MustCompile(`^\[?\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d\S*\s+`)
-	repeated = regexp.MustCompile(`^npm (error|ERR!) (code |\d+ )?`)
+	stamp        = regexp.MustCompile(`^\[?\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d\S*\s+`)
+	npmErrorCode = regexp.MustCompile(`^npm (error|ERR!) code E[A-Z]+$`)
+	repeated     = regexp.MustCompile(`^npm (error|ERR!) (code |\d+ )?`)
 )
 
 // begin records that a child is starting with the given variables and arguments. The log redacts
@@ -102,6 +105,10 @@ func (l *Log) Newest() string {
 // Reason returns the output of the latest child that most likely explains why it exited, in the
 // same form as Newest.
 func (l *Log) Reason() string {
+	report := l.lastWords(maxNPMReport)
+	if first := npmErrorStart(report); first >= 0 {
+		return summarizeLines(report[first:])
+	}
 	words := l.words()
 	last := len(words) - 1
 	for last >= 0 && (!failure.MatchString(words[last]) || noise.MatchString(words[last]) || isDetail(words[last])) {
@@ -117,16 +124,33 @@ func (l *Log) Reason() string {
 	return summarizeLines(words[first:])
 }
 
+// npmErrorStart returns the index of the line with npm's error code if only npm's report follows it, or -1. Such a
+// report starts with the cause, and can end with a help text.
+func npmErrorStart(words []string) int {
+	for i, line := range slices.Backward(words) {
+		if npmErrorCode.MatchString(line) {
+			return i
+		}
+		if !strings.HasPrefix(line, "npm ") {
+			break
+		}
+	}
+	return -1
+}
+
 // isDetail reports whether line continues the previous line.
 func isDetail(line string) bool {
 	return strings.TrimLeft(line, " \t") != line && !strings.Contains(line, "×")
 }
 
 // words returns the recent lines of the latest child, excluding text written by mcpraft.
-func (l *Log) words() (list []string) {
+func (l *Log) words() []string { return l.lastWords(wordsFrom) }
+
+// lastWords is like words, for the last n lines.
+func (l *Log) lastWords(n int) (list []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	from := max(int(l.first)-int(l.dropped), len(l.lines)-wordsFrom, 0)
+	from := max(int(l.first)-int(l.dropped), len(l.lines)-n, 0)
 	for _, line := range l.lines[min(from, len(l.lines)):] {
 		if line.ours < len(line.Text) {
 			list = append(list, line.Text[line.ours:])

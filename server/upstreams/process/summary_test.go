@@ -20,6 +20,13 @@ npm error 404 Note that you can also install from a
 npm error 404 tarball, folder, http url, or git folder.
 npm error A complete log of this run can be found in: /home/user/.npm/_logs/2026-12-21T03_00_00_000Z-debug-0.log
 `, "npm error code E404; Not Found - GET https://registry.example/@nobody%2fnope - Not found; '@nobody/nope@*' is not in this registry."},
+		"npm with its help": {`npm error code EUSAGE
+npm error
+npm error Invalid: lock file's notes@1.0.0 does not satisfy notes@1.0.1
+npm error
+npm error Options:
+` + strings.Repeat("npm error\n", 100) + `npm error   --strict-peer-deps
+`, "npm error code EUSAGE; Invalid: lock file's notes@1.0.0 does not satisfy notes@1.0.1; Options: --strict-peer-deps"},
 		"a script of npm": {`npm http fetch GET 200 https://registry.example/puppeteer 70ms (cache miss)
 npm info run puppeteer@24.43.1 postinstall node_modules/puppeteer node install.mjs
 npm info run sharp@0.34.5 install { code: 0, signal: null }

@@ -24,6 +24,8 @@ type Registry struct {
 	*httptest.Server
 	Down atomic.Bool // it has no packages
 
+	failing atomic.Pointer[string] // see Fail
+
 	mu       sync.Mutex
 	files    map[string][]byte         // by path
 	versions map[string]map[string]any // the manifests of npm packages, by name and version
@@ -36,6 +38,10 @@ func Start(t interface{ Cleanup(func()) }) *Registry {
 		r.mu.Lock()
 		file, ok := r.files[q.URL.Path]
 		r.mu.Unlock()
+		if part := r.failing.Load(); part != nil && *part != "" && strings.Contains(q.URL.Path, *part) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
 		if !ok || r.Down.Load() {
 			http.NotFound(w, q)
 			return
