@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // A Level is the strength of a sandbox.
@@ -88,10 +89,44 @@ func (p *Policy) Validate() error {
 	return errors.Join(errs...)
 }
 
+// Check returns why no kernel could run a program under p. If withFiles is set, it also checks this machine's paths.
+func (p *Policy) Check(withFiles bool) error {
+	if err := p.Validate(); err != nil || p.Level != Strict {
+		return err
+	}
+	if _, err := (Support{ABI: abiUnixSockets}).plan(p); err != nil {
+		return err
+	}
+	if !withFiles {
+		return p.checkGrantNames()
+	}
+	return p.checkGrants(newExclusion(p.Protected.Secret))
+}
+
+// checkGrantNames returns an error if a granted path is below a secret path by its name alone.
+func (p *Policy) checkGrantNames() error {
+	for _, path := range slices.Concat(p.Read, p.Write) {
+		for _, secret := range p.Protected.Secret {
+			isFile := filepath.IsAbs(secret) && !strings.HasPrefix(secret, "/dev/")
+			if isFile && strings.HasPrefix(filepath.Clean(path)+"/", secret+"/") {
+				return errSecretGrant(path)
+			}
+		}
+	}
+	return nil
+}
+
+func errSecretGrant(path string) error {
+	return fmt.Errorf("cannot grant %s: it holds the node's data or secrets; move the program's files elsewhere", path)
+}
+
 // checkGrants returns an error if a granted path is unusable on this machine. It rejects symbolic
 // links, because a program that can replace a link would choose its own grants at the next start.
 // The links of a Kubernetes volume are accepted, because they lead only to a version of the same path.
 func (p *Policy) checkGrants(secret *exclusion) error {
+	if err := p.checkGrantNames(); err != nil {
+		return err
+	}
 	for _, path := range slices.Concat(p.Read, p.Write) {
 		target, err := GrantPath(path)
 		switch {
@@ -102,7 +137,7 @@ func (p *Policy) checkGrants(secret *exclusion) error {
 		case unversioned(target) != unversioned(filepath.Clean(path)):
 			return fmt.Errorf("cannot grant %s: it is a symbolic link, or is below one; list its target, %s", path, target)
 		case secret.covers(target):
-			return fmt.Errorf("cannot grant %s: it holds the node's data or secrets; move the program's files elsewhere", path)
+			return errSecretGrant(path)
 		}
 	}
 	return nil

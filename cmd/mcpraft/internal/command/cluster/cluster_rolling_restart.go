@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/operations/restartlock"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
 // rollingRestartFlags are the flags of cluster in-turn.
@@ -176,6 +177,9 @@ func rollingRestartTarget(a *cli.App, f *rollingRestartFlags) (cli.Target, strin
 		return cli.Target{}, "", fault.New(fault.Invalid, "--node is %s, but the configuration is for node %s", f.node, c.Node.Name).WithHint("omit either --node or the configuration")
 	}
 	if err := loaded.CheckFiles(); err != nil {
+		return cli.Target{}, "", err
+	}
+	if err := loaded.CheckCommands(confine.Protected{}, false); err != nil {
 		return cli.Target{}, "", err
 	}
 	if a.NamesCluster() {

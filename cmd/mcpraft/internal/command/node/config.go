@@ -35,9 +35,10 @@ func newConfigValidateCommand(a *cli.App) *cobra.Command {
 		Use:   "validate [FILE...]",
 		Short: "Validate a configuration and the files it references",
 		Long: `Run the checks that a node runs at startup: keys, values, consistency between
-settings, and the referenced certificates and tokens. All errors are reported together,
-with their locations. Referenced files are checked only if the configuration itself is
-valid. The exit code is 2 if there are errors.`,
+settings, and the referenced certificates and tokens. It also rejects a command that the
+node would not run, such as for a path that no sandbox can grant. Errors are reported with
+their locations. Referenced files are checked only if the configuration itself is valid.
+The exit code is 2 if there are errors.`,
 		Example: `  mcpraft config validate /etc/mcpraft/mcpraft.yaml
   mcpraft config validate --skip-files node-2.yaml   # written on another machine`,
 		Args: cobra.ArbitraryArgs,
@@ -50,6 +51,9 @@ valid. The exit code is 2 if there are errors.`,
 				if err := loaded.CheckFiles(); err != nil {
 					return err
 				}
+			}
+			if err := loaded.CheckCommands(protectedPaths(a), !skipFiles); err != nil {
+				return err
 			}
 			for _, warning := range loaded.Warnings() {
 				a.Advise("warning: %s", warning)
@@ -72,7 +76,7 @@ valid. The exit code is 2 if there are errors.`,
 		},
 	}
 	flags.Add(cmd)
-	cmd.Flags().BoolVar(&skipFiles, "skip-files", false, "do not check the referenced certificate and token files")
+	cmd.Flags().BoolVar(&skipFiles, "skip-files", false, "do not check the referenced certificates, tokens and sandbox paths")
 	return cmd
 }
 
