@@ -22,9 +22,6 @@ import (
 const maxCertificates = 512
 
 var (
-	// absolutePath matches a path within an argument or a variable, and the host of a URL.
-	absolutePath = regexp.MustCompile(`(?:^|[\s=:,;"'])(/[^\s"',:;&=()?]*)`)
-
 	// notData matches the variables that name programs, caches and temporary files.
 	notData = regexp.MustCompile(`(?i)^(PATH|TMPDIR|(NODE_|PYTHON|CLASS|LD_LIBRARY_)PATH|XDG_RUNTIME_DIR|JAVA_HOME|PYTHONHOME|GOROOT|DOTNET_ROOT|VIRTUAL_ENV|PLAYWRIGHT_BROWSERS_PATH|(NPM_CONFIG|UV|PIP|SSL)_\w+)=`)
 
@@ -59,7 +56,7 @@ func namedPaths(c *process.Command, keepsHome bool) (list []*namedPath) {
 		list = append(list, &namedPath{path: filepath.Clean(c.NodeHome), common: true})
 	}
 	for _, text := range c.Args {
-		for _, path := range pathsIn(text) {
+		for _, path := range confine.PathsIn(text) {
 			add(namedPath{path: path, argument: true})
 		}
 		if path := filepath.Join(c.Dir, text); c.Dir != "" && text != "" && !filepath.IsAbs(text) && exists(path) {
@@ -72,7 +69,7 @@ func namedPaths(c *process.Command, keepsHome bool) (list []*namedPath) {
 		if replaced || notData.MatchString(variable) && !confine.NamesPackageCache(name) {
 			continue
 		}
-		for _, path := range pathsIn(variable) {
+		for _, path := range confine.PathsIn(variable) {
 			add(namedPath{path: path, common: name == "HOME"})
 		}
 	}
@@ -91,23 +88,6 @@ func variables(c *process.Command) (list []string) {
 		list = append(list, name+"="+os.Getenv(name))
 	}
 	return append(list, c.Env...)
-}
-
-func pathsIn(text string) (paths []string) {
-	for _, at := range absolutePath.FindAllStringSubmatchIndex(text, -1) {
-		path, rest := text[at[2]:at[3]], text[at[2]:]
-		if strings.HasPrefix(path, "//") && !strings.HasPrefix(path, "///") {
-			continue
-		}
-		// A path can contain the separators.
-		if _, err := os.Stat(rest); err == nil {
-			path = rest
-		} else if rest != path && !exists(path) {
-			paths = append(paths, rest)
-		}
-		paths = append(paths, path)
-	}
-	return paths
 }
 
 // canWrite reports whether a program under p can store a lasting file at path.

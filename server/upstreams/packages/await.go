@@ -38,17 +38,23 @@ func (t *Trial) request() trialRequest {
 // Key identifies the content of t.
 func (t *Trial) Key() string { return t.request().key() }
 
+// A Result describes a trial that has passed.
+type Result struct {
+	Lock     []byte
+	Warnings []string // such as a path that the server will not be able to use
+}
+
 // A status is the result of one poll of a trial.
 type status struct {
-	lock   []byte
+	Result
 	began  bool
 	err    error                   // why it has not passed
 	passed map[string]trialRequest // by node
 }
 
-// Await starts trials or joins them, and returns their lock files when all have passed. If that takes until the
+// Await starts trials or joins them, and returns their results when all have passed. If that takes until the
 // given time, the error has adminapi.DetailTrial, and the trials continue. began reports whether any was started.
-func (t *Trials) Await(ctx context.Context, until time.Time, trials []Trial) (locks [][]byte, began bool, err error) {
+func (t *Trials) Await(ctx context.Context, until time.Time, trials []Trial) (results []Result, began bool, err error) {
 	for {
 		var running error
 		all := supervise.Map(trials, func(trial Trial) status { return t.poll(ctx, &trial) })
@@ -60,7 +66,7 @@ func (t *Trials) Await(ctx context.Context, until time.Time, trials []Trial) (lo
 			running = cmp.Or(running, s.err)
 		}
 		if running == nil {
-			return supervise.Map(all, func(s status) []byte { return t.forget(ctx, s) }), began, nil
+			return supervise.Map(all, func(s status) Result { return t.forget(ctx, s) }), began, nil
 		}
 		if time.Until(until) <= 0 || wait.Sleep(ctx, pollInterval) != nil {
 			return nil, began, running
@@ -69,12 +75,12 @@ func (t *Trials) Await(ctx context.Context, until time.Time, trials []Trial) (lo
 }
 
 // forget discards the results of a trial, so that a later request for a tag resolves it again.
-func (t *Trials) forget(ctx context.Context, s status) (lock []byte) {
+func (t *Trials) forget(ctx context.Context, s status) Result {
 	for node, q := range s.passed {
 		q.Forget = true
 		_, _ = t.ask(ctx, node, q) // on error, the result expires
 	}
-	return s.lock
+	return s.Result
 }
 
 func (t *Trials) ask(ctx context.Context, node string, q trialRequest) (trialResponse, error) {
@@ -101,7 +107,7 @@ func (t *Trials) poll(ctx context.Context, trial *Trial) status {
 		case !response.Passed:
 			return status{began: response.Began, err: errRunning(alias, node, response.Progress)}
 		default:
-			return t.installOnOthers(ctx, trial, node, response.Lock)
+			return t.installOnOthers(ctx, trial, node, Result{Lock: response.Lock, Warnings: response.Warnings})
 		}
 	}
 	return status{err: fault.New(kind, "no node can run the trial of %s: %s", alias, strings.Join(reasons, "; ")).
@@ -117,8 +123,9 @@ type installResult struct {
 
 // installOnOthers follows a trial that has passed on node. It ignores the failure and the silence of a node without
 // files, because the list of problems has those after the commit.
-func (t *Trials) installOnOthers(ctx context.Context, trial *Trial, node string, lock []byte) status {
-	s := status{lock: lock, passed: map[string]trialRequest{node: trial.request()}}
+func (t *Trials) installOnOthers(ctx context.Context, trial *Trial, node string, passed Result) status {
+	lock := passed.Lock
+	s := status{Result: passed, passed: map[string]trialRequest{node: trial.request()}}
 	if len(trial.Others) == 0 {
 		return s
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -49,6 +50,7 @@ type (
 		Lock     []byte   `cbor:"3,keyasint,omitempty"`
 		Began    bool     `cbor:"4,keyasint,omitempty"`
 		Failure  *failure `cbor:"5,keyasint,omitempty"`
+		Warnings []string `cbor:"6,keyasint,omitempty"`
 	}
 
 	failure struct {
@@ -144,7 +146,11 @@ func (t *Trials) serve(ctx context.Context, q trialRequest) (trialResponse, erro
 		if run.runner, err = t.installer.runnerOf(u); err != nil {
 			return trialResponse{}, err
 		}
-		if run.runtime, err = runtimeOf(ctx, &run.runner, &u.Package.Source, q.Lock); err != nil {
+		run.runtime, err = runtimeOf(ctx, &run.runner, &u.Package.Source, q.Lock)
+		if fault.Of(err) == fault.Unavailable {
+			return trialResponse{}, err
+		}
+		if err != nil {
 			return trialResponse{}, fault.New(fault.Unsupported, "%v", err)
 		}
 	} else if c, ok := t.installer.commands.Get(u.Command); ok {
@@ -206,10 +212,15 @@ func (t *Trials) complete(ctx context.Context, run *trial) {
 	result := trialResponse{Passed: true, Lock: run.Lock}
 	err := supervise.Contain(func() error { return t.try(ctx, run, &result) })
 	if err != nil {
-		result = trialResponse{Failure: &failure{Message: err.Error(), Output: run.progress.output()}}
+		f := &failure{Message: err.Error(), Output: run.progress.output()}
 		if e := fault.As(err); e.Kind != fault.Internal {
-			result.Failure.Message, result.Failure.Hint = e.Message, e.Hint
+			f.Message = e.Message
+			f.Hint = e.Hint
 		}
+		if len(result.Warnings) > 0 {
+			f.Hint = strings.Join(result.Warnings, "; ")
+		}
+		result = trialResponse{Failure: f}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -233,9 +244,11 @@ func (t *Trials) try(ctx context.Context, run *trial, result *trialResponse) err
 		if err != nil || run.InstallOnly {
 			return err
 		}
-		if command, err = t.installer.command(in, &run.runner, u.Package); err != nil {
+		command, err = t.installer.command(in, &run.runner, u.Package)
+		if err != nil {
 			return err
 		}
+		result.Warnings = t.installer.starter.DeniedPaths(&command, run.Variables)
 	}
 	run.progress.begin("starting the server")
 	return holding(ctx, t.starts, func() error { return t.start(ctx, *u, command, run.Variables, run.Exclusive, run.progress.log.Store) })
@@ -250,7 +263,7 @@ func (t *Trials) install(ctx context.Context, run *trial) (in *installation, loc
 		lock, err = t.installer.resolve(ctx, "resolve-"+rand.Text(), &run.runner, run.runtime, &u.Package.Source, &run.progress)
 	}
 	if err == nil {
-		hint = "see the output; if a script needs a host, add it to the sandbox.network of upstreams.commands." + u.Command
+		hint = "see the output; a script can need a compiler on the nodes, or a host in sandbox.network or a variable in env, in upstreams.commands." + u.Command
 		in, err = t.installer.install(ctx, record.InstallationID(u.Command, record.OperationSetOf(lock).Digest), &run.runner, run.runtime, lock, &run.progress)
 	}
 	if e, ok := errors.AsType[*process.Eviction](err); ok {

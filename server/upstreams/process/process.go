@@ -65,8 +65,9 @@ type Process struct {
 	env      []string // before the sandbox changes it; ends with the variables from envFiles
 	envFiles []string
 
-	plan  confine.Plan  // of its sandbox
-	proxy *egress.Proxy // nil unless its sandbox has a proxy
+	plan   confine.Plan               // of its sandbox
+	advise func(output string) string // nil for a simulated child
+	proxy  *egress.Proxy              // nil unless its sandbox has a proxy
 
 	volumesChanged func() bool // see SandboxOutdated
 	exposesSecret  func() bool

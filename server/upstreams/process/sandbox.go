@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"regexp"
@@ -67,6 +68,7 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 		return nil, err
 	}
 	p.plan = sandbox.Plan
+	p.advise = sandbox.Advice
 	p.exposesSecret = p.runner.checks.watchSecrets(c, sandbox)
 	p.dirs = sandbox.Dirs()
 	if in := c.Sandbox.Installation; in.Writable {
@@ -144,14 +146,41 @@ const denialLines = 24
 
 // sandboxNote returns a suffix for the reason why the child exited, if the sandbox may be the cause.
 func (p *Process) sandboxNote(reason string) string {
+	lines := p.log.words()
+	lines = append(lines[max(len(lines)-denialLines, 0):], reason)
+	if p.advise != nil {
+		if advice := p.advise(strings.Join(lines, "\n")); advice != "" {
+			return fmt.Sprintf(" (the sandbox may be the cause: its level is %s; %s)", p.plan.Level, advice)
+		}
+	}
 	for _, e := range p.Connections() {
 		if e.Reason != "" {
 			return fmt.Sprintf(" (the sandbox denied a connection to %s; check sandbox.network and upstreams.allow_private)", e.Destination)
 		}
 	}
-	lines := p.log.words()
-	if advice := p.plan.Advice(strings.Join(append(lines[max(len(lines)-denialLines, 0):], reason), "\n")); advice != "" {
-		return fmt.Sprintf(" (the sandbox may be the cause: its level is %s; %s)", p.plan.Level, advice)
-	}
 	return ""
+}
+
+// maxDeniedPaths limits the result of DeniedPaths.
+const maxDeniedPaths = 16
+
+// DeniedPaths describes the paths in the Template of c and in its secret variables that the sandbox denies.
+func (r *Runner) DeniedPaths(c *Command, secrets map[string]string) (descriptions []string) {
+	add := func(text, variable string) {
+		for _, description := range r.launcher.DeniedPaths(&c.Sandbox, text, variable) {
+			if len(descriptions) < maxDeniedPaths && !slices.Contains(descriptions, description) {
+				descriptions = append(descriptions, description)
+			}
+		}
+	}
+	for _, arg := range c.Template.Args {
+		add(arg, "")
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Template.Env)) {
+		add(c.Template.Env[name], "")
+	}
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		add(secrets[name], name)
+	}
+	return descriptions
 }

@@ -79,6 +79,7 @@ func (h *Handlers) applyWithRetries(ctx context.Context, c *operation.Call, spec
 		})
 		lost, ok := errors.AsType[*lostRace](err)
 		if !ok {
+			plan.Warnings = append(plan.Warnings, c.Warnings...)
 			return plan, info, err
 		}
 		if attempt == maxApplyRetries || lost.sameOwner {

@@ -25,7 +25,9 @@ func (h *Handlers) saveUpstream(ctx context.Context, c *operation.Call, r *admin
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
 	if !affectsSecrets {
-		return h.putUpstream(ctx, c, r)
+		receipt, info, err := h.putUpstream(ctx, c, r)
+		receipt.Warnings = c.Warnings
+		return receipt, info, err
 	}
 	var save *upstreamSave
 	outcome, info, err := h.transact(ctx, c, r.WriteOptions, r, func(p *objects.Planner) error {
@@ -42,6 +44,7 @@ func (h *Handlers) saveUpstream(ctx context.Context, c *operation.Call, r *admin
 	if save != nil && (save.report.Disconnected || len(save.report.Notes) > 0) {
 		receipt.Secrets = &save.report
 	}
+	receipt.Warnings = c.Warnings
 	info.Revision = receipt.Revision
 	return receipt, info, nil
 }

@@ -22,7 +22,7 @@ import (
 
 // Trials tries stdio servers before they are stored. *packages.Trials implements it.
 type Trials interface {
-	Await(ctx context.Context, until time.Time, trials []packages.Trial) (locks [][]byte, began bool, err error)
+	Await(ctx context.Context, until time.Time, trials []packages.Trial) (results []packages.Result, began bool, err error)
 }
 
 // commitTime is the part of a request's timeout that remains after it has waited for trials.
@@ -31,7 +31,7 @@ const commitTime = 4 * time.Second
 var preferredWait = regexp.MustCompile(`(?i)\bwait=(\d{1,4})\b`)
 
 // AwaitTrials returns the lock files of trials once they have passed. If the request cannot wait that long, its
-// client repeats it.
+// client repeats it. It adds their warnings to c.
 func (h *Handlers) AwaitTrials(ctx context.Context, c *operation.Call, trials []packages.Trial) ([][]byte, error) {
 	timeout := operation.Timeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -44,9 +44,16 @@ func (h *Handlers) AwaitTrials(ctx context.Context, c *operation.Call, trials []
 		}
 	}
 	c.ReleaseView() // it would be outdated after the wait
-	locks, began, err := h.Trials.Await(ctx, time.Now().Add(timeout), trials)
+	results, began, err := h.Trials.Await(ctx, time.Now().Add(timeout), trials)
 	if err != nil && !began && fault.As(err).Details[adminapi.DetailTrial] != "" {
 		c.Audited = true // the audit log has the request that started the trial, and gets the one that ends it
+	}
+	var locks [][]byte
+	for i, result := range results {
+		locks = append(locks, result.Lock)
+		for _, warning := range result.Warnings {
+			c.Warn("upstream " + trials[i].Upstream.Alias + ": " + warning)
+		}
 	}
 	return locks, err
 }

@@ -1,7 +1,6 @@
 package confine
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 )
@@ -10,51 +9,118 @@ import (
 // sandbox grants it only on request, because programs could read each other's data there.
 const sharedMemory = "/dev/shm"
 
-// Patterns for the output of a program that a sandbox has restricted.
+// Patterns for the operation that a program reports as failed. They only select among the restrictions of a plan.
 var (
 	denial        = regexp.MustCompile(`(?i)EACCES|EPERM|EROFS|read-only file system|EAI_AGAIN|permission denied|AccessDenied|not permitted|no new privileges|name resolution|UnknownHost|unable to access jarfile|could not find or load main class`)
 	memoryDenial  = regexp.MustCompile(`SemLock|sem_open|shm_open|/dev/shm`)
 	socketDenial  = regexp.MustCompile(`AF_UNIX|UnixDomain|SocketListener|process_singleton|\.sock\b`)
-	networkDenial = regexp.MustCompile(`(?i)EAI_AGAIN|name resolution|UnknownHost|SocketException|socket\.py|(connect|listen) E[A-Z]|dial (tcp|udp)|tcp open`)
+	listenDenial  = regexp.MustCompile(`\b(listen|bind|server_bind|BindException)\b`)
+	networkDenial = regexp.MustCompile(`(?i)EAI_AGAIN|name resolution|UnknownHost|SocketException|socket\.py|connect E[A-Z]|dial (tcp|udp)|tcp open`)
 )
+
+// pathAdvice has the step for each kind of path that a program has failed to use.
+var pathAdvice = map[access]string{
+	installedPath: "a package cannot write into its installation, and no setting allows that; " +
+		"give the server a directory below ${HOME}, or run it as a fixed command in upstreams.commands",
+	protectedPath: "the path is among the node's data or secrets, which no setting can grant; move the server's files elsewhere",
+	readOnlyPath:  "the path is read-only; give the server a path in its home, or add the directory to sandbox.write",
+	deniedPath:    "add the path to sandbox.read or sandbox.write",
+}
 
 // HasOwnLoopback reports whether the loopback interface of the program is not the node's.
 func (p *Plan) HasOwnLoopback() bool { return p.namespace }
 
-// Advice names the setting that would allow what a program's last lines of output report as denied.
-// It returns "" if they report no denial. The result contains nothing from the output.
-func (p *Plan) Advice(output string) string {
+// Advice names a step that would allow what a program's last lines of output report as failed, and that its policy
+// accepts. It returns "" unless the sandbox restricts that. The result contains nothing from the output.
+func (s *Sandbox) Advice(output string) string {
+	p := &s.Plan
+	denied := denial.MatchString(output)
 	switch {
-	case p.Level == Off || !denial.MatchString(output):
-		return ""
-	case p.Level == Shield:
+	case p.Level == Shield && denied:
 		return "move the program's files away from the node's files, or set sandbox.level: off"
-	case !p.sharesMemory && memoryDenial.MatchString(output):
+	case p.Level != Strict:
+		return ""
+	case denied && p.sharedMemoryProblem != "" && memoryDenial.MatchString(output):
 		return "for semaphores and shared memory, add " + sharedMemory + " to sandbox.write; other programs share that directory"
-	case p.abi < abiUnixSockets && socketDenial.MatchString(output):
-		return "for Unix sockets on this kernel, set sandbox.level: shield"
-	case p.untrusted && networkDenial.MatchString(output):
-		return "list the host in sandbox.network, or its port in sandbox.ports if the program cannot use a proxy"
-	case p.network != AnyNetwork && networkDenial.MatchString(output):
-		return "list the host in sandbox.network, or set it to any if the program cannot use a proxy"
-	case p.untrusted:
-		return "a package is read-only, so give it a path below ${HOME}, or add the path to sandbox.read or sandbox.write"
+	case denied && p.unixSocketProblem != "" && socketDenial.MatchString(output):
+		return p.unixSocketAdvice()
+	case denied && p.listenProblem != "" && listenDenial.MatchString(output):
+		return p.listenAdvice()
 	}
-	return "add the path to sandbox.read or sandbox.write"
+	if advice := s.adviceOnPaths(output); advice != "" {
+		return advice
+	}
+	if denied && p.network != AnyNetwork && networkDenial.MatchString(output) {
+		return p.networkAdvice()
+	}
+	return ""
 }
 
-// Limits names the settings for the denials that a strict program reports without a path, often only
-// in a tool result. It returns "" if there are none.
+// adviceOnPaths returns the step for the last path in output that the sandbox restricts.
+func (s *Sandbox) adviceOnPaths(output string) (advice string) {
+	for line := range strings.Lines(output) {
+		for _, path := range PathsIn(strings.TrimSpace(line)) {
+			kind := s.accessTo(path)
+
+			// Any stack trace names readable files. In a private root, a denied path looks as if it did not exist.
+			isHidden := kind == deniedPath || kind == protectedPath
+			if kind != openPath && (isHidden || denial.MatchString(line)) {
+				advice = pathAdvice[kind]
+				break
+			}
+		}
+	}
+	return advice
+}
+
+func (p *Plan) unixSocketAdvice() string {
+	if !p.untrusted {
+		return "for Unix sockets on this kernel, set sandbox.level: shield"
+	}
+	return "it cannot use Unix sockets, because " + p.explain(p.unixSocketProblem)
+}
+
+func (p *Plan) listenAdvice() string {
+	if !p.untrusted {
+		return "it cannot listen, because " + p.listenProblem + "; set sandbox.network: any, without sandbox.ports"
+	}
+	return "it cannot listen, because " + p.explain(p.listenProblem)
+}
+
+// explain adds the step for a package to the cause of a restriction.
+func (p *Plan) explain(problem string) string {
+	switch {
+	case problem == portsProblem:
+		return problem + "; use a runner without sandbox.ports"
+	case p.readSocket != "" && strings.HasSuffix(problem, p.readSocket):
+		return "sandbox.read includes a socket; use a runner without that path"
+	}
+	return problem + "; to allow namespaces, see mcpraft doctor on the node"
+}
+
+func (p *Plan) networkAdvice() string {
+	const list = "list the host in sandbox.network"
+	switch {
+	case !p.untrusted:
+		return list + ", or set it to any if the program cannot use a proxy"
+	case p.abi < abiTCP:
+		return list + ", or use a fixed command if the program cannot use a proxy"
+	}
+	return list + "; if the program cannot use a proxy, list its port in sandbox.ports, with sandbox.allow_partial: true"
+}
+
+// Limits describes the restrictions that a strict program reports without a path, often only in a tool result. It
+// returns "" if there are none.
 func (p *Plan) Limits() string {
-	if p.Level != Strict {
-		return ""
-	}
 	var limits []string
-	if !p.sharesMemory {
-		limits = append(limits, "Python's multiprocessing needs "+sharedMemory+" in sandbox.write")
+	if p.sharedMemoryProblem != "" {
+		limits = append(limits, "semaphores and shared memory need "+sharedMemory+" in sandbox.write")
 	}
-	if p.abi < abiUnixSockets {
-		limits = append(limits, fmt.Sprintf("Unix sockets need sandbox.level: shield with Landlock ABI %d", p.abi))
+	switch {
+	case p.untrusted && p.listenProblem != "":
+		limits = append(limits, p.listenAdvice())
+	case p.unixSocketProblem != "":
+		limits = append(limits, p.unixSocketAdvice())
 	}
 	return strings.Join(limits, "; ")
 }

@@ -70,6 +70,7 @@ type Sandbox struct {
 	remove     []string // directories that Close removes
 
 	readable map[inode]bool // see Exposes
+	granted  grantedPaths
 
 	spawn        func(*exec.Cmd) error
 	releaseSpawn func()

@@ -13,7 +13,7 @@ import (
 
 // runAtOldestABI runs a program to its end, and returns its plan and output. The program is a
 // prerequisite of the test.
-func (tr *tree) runAtOldestABI(t *testing.T, p Policy, env []string, program string, args ...string) (*Plan, string) {
+func (tr *tree) runAtOldestABI(t *testing.T, p Policy, env []string, program string, args ...string) (*Sandbox, string) {
 	t.Helper()
 	requireLandlock(t)
 	if _, err := os.Stat(program); err != nil {
@@ -26,7 +26,7 @@ func (tr *tree) runAtOldestABI(t *testing.T, p Policy, env []string, program str
 	must(t, err)
 	defer s.Close()
 	_ = cmd.Wait()
-	return &s.Plan, out.String()
+	return s, out.String()
 }
 
 func TestUvxCanRunUvButNotItsOtherNeighbors(t *testing.T) {
@@ -51,8 +51,8 @@ func TestAdviceNamesTheSettingThatPythonNeeds(t *testing.T) {
 		{"open(sys.argv[1])", "sandbox.read", func(p *Policy) { p.Read = []string{tr.path("home")} }},
 	} {
 		policy, args := tr.strict(NoNetwork), []string{"-c", "import multiprocessing, socket, sys; " + c.code, tr.path("home/notes")}
-		if plan, out := tr.runAtOldestABI(t, policy, nil, "/usr/bin/python3", args...); !strings.Contains(plan.Advice(out), c.advice) {
-			t.Errorf("%s: the advice is %q for:\n%s", c.code, plan.Advice(out), out)
+		if s, out := tr.runAtOldestABI(t, policy, nil, "/usr/bin/python3", args...); !strings.Contains(s.Advice(out), c.advice) {
+			t.Errorf("%s: the advice is %q for:\n%s", c.code, s.Advice(out), out)
 		}
 		c.follow(&policy)
 		if _, out := tr.runAtOldestABI(t, policy, nil, "/usr/bin/python3", args...); out != "" {

@@ -44,7 +44,7 @@ func (s *Sandbox) launch(cmd *exec.Cmd, p *Policy) (err error) {
 		sharedPort = s.Proxy.Addr().(*net.TCPAddr).Port
 		cmd.Env = withProxy(cmd.Env, sharedPort, p, &s.Plan)
 	}
-	grants := grantsOf(s, cmd, p)
+	grants := s.rememberGrants(cmd, p)
 	if s.Plan.privateRoot {
 		root := newLayout(s, cmd, p, grants)
 		cmd.Env = append(cmd.Env, "TMPDIR="+root.temp)

@@ -42,6 +42,9 @@ func (s *upstreamSave) put(ctx context.Context, c *adminapi.Client, old adminapi
 	if err != nil {
 		return cli.Change{}, errors.Join(withMoveHint(err, &spec), restoreProgram())
 	}
+	for _, warning := range receipt.Warnings {
+		s.app.Note("warning: %s", warning)
+	}
 	if receipt.Secrets != nil {
 		noteAll(s.app, receipt.Secrets.Notes)
 		s.disconnected = receipt.Secrets.Disconnected

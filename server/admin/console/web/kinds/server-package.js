@@ -6,7 +6,7 @@ import { plain } from '../lib/format.js';
 import { href } from '../lib/route.js';
 import { launchLine } from '../lib/servers.js';
 import { Banner, Code, Facts } from '../ui/basics.js';
-import { CloseButton, closeDialog, Dialog, toast, useSubmit } from '../ui/dialog.js';
+import { announce, CloseButton, closeDialog, Dialog, useSubmit } from '../ui/dialog.js';
 import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
 import { cli, flag } from './cli.js';
@@ -21,11 +21,11 @@ const typingPauseMs = 300;
 /** addPackage saves a package with its secrets, after its trial. @param {string} name @param {API.Launch} launch @param {object} [more] other fields of the server */
 export async function addPackage(name, { secrets, ...spec }, more = {}) {
 	const body = { transport: 'stdio', ...spec, ...more, secrets: secrets && { variables: secrets } };
-	await call('PUT', path`/v1/upstreams/${name}`, { body });
+	const { warnings } = await call('PUT', path`/v1/upstreams/${name}`, { body });
 	invalidate();
 	closeDialog();
-	toast(`Server ${name} added.`);
 	location.hash = href('servers', name);
+	announce(`Server ${name} added.`, warnings);
 }
 
 /** LaunchFacts shows what the nodes will run, without the secrets. @param {{launch: API.Launch}} props */

@@ -121,7 +121,8 @@ export async function saveServer(draft) {
 		moveCredentials: confirmed?.includes('moves'),
 	});
 	const receipt = await inFormFields(request, (field) => formField(draft, field));
-	return { notes: receipt.secrets?.notes, disconnected: receipt.secrets?.disconnected };
+	const notes = [...(receipt.warnings ?? []), ...(receipt.secrets?.notes ?? [])];
+	return { notes, disconnected: receipt.secrets?.disconnected };
 }
 
 /** changesCredential reports whether the form changes the headers or the login of the server. @param {Draft} draft */
