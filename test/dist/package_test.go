@@ -73,9 +73,8 @@ func (m *machine) checkSandbox() {
 	m.must(`echo '    strict: {command: node, args: [/srv/node_modules/@modelcontextprotocol/server-everything/dist/index.js],
 			sandbox: {level: strict, read: [/srv/node_modules], network: [api.example]}}' | tr -d '\t' | paste -s -d ' ' >>/etc/mcpraft/mcpraft.yaml
 		systemctl start mcpraft-restart`)
-	m.says(doctor, "the running node enforces level shield for command everything", "cannot run command strict", "cannot create network namespaces")
-	m.must(`mkdir /etc/systemd/system/mcpraft.service.d
-		printf '[Service]\nRestrictNamespaces=user net\n' >/etc/systemd/system/mcpraft.service.d/override.conf
+	m.says(doctor, "the running node enforces level shield for command everything", "cannot run command strict", "cannot create network namespaces", "mcpraft-packages.conf")
+	m.must(`install -D -m 644 -t /etc/systemd/system/mcpraft.service.d /usr/share/mcpraft/samples/mcpraft-packages.conf
 		systemctl daemon-reload; systemctl start mcpraft-restart`)
 	m.says(doctor, "the running node enforces level strict for command strict")
 	m.says("mcpraft upstreams add strict --command strict --require-sandbox strict; mcpraft tools call strict__get-sum a=2 b=3", "is 5")
