@@ -217,3 +217,27 @@ func TestChromiumRunsInAPackage(t *testing.T) {
 		}
 	})
 }
+
+func TestAPackageReadsKubernetesVolumes(t *testing.T) {
+	forEachABI(t, func(t *testing.T, tr *tree, l *Launcher) {
+		volume := tr.path("docs")
+		updateVolume(t, volume, "..1", func() {}, "key", "tls/ca")
+		whole := start(t, l, tr.runner(NoNetwork))
+
+		policy := tr.runner(NoNetwork)
+		policy.Read = []string{volume + "/tls/ca"}
+		part := start(t, l, policy)
+		part.expect(true, "read", volume+"/tls/ca")
+		part.expect(false, "read", volume+"/key")
+
+		policy = tr.runner(NoNetwork)
+		policy.Protected.Secret = append(policy.Protected.Secret, volume+"/key")
+		withSecret := start(t, l, policy)
+		withSecret.expect(true, "read", volume+"/tls/ca")
+		withSecret.expect(false, "read", volume+"/key")
+
+		updateVolume(t, volume, "..2", func() {}, "key", "tls/ca")
+		whole.expect(true, "read", volume+"/key")
+		withSecret.expect(false, "read", volume+"/key")
+	})
+}
