@@ -114,7 +114,7 @@ func runSandboxGuide(t *testing.T, abi int, namespaces bool) {
 	}
 
 	c := clustertest.New(t, "e2e", 1)
-	c.WriteCommands(strings.Join(guideBlocks(t, guide, "yaml", 3), "") + "    default: {command: npx}\n")
+	c.WriteCommands(strings.Join(guideBlocks(t, guide, "yaml", 4), "") + "    default: {command: npx}\n")
 	c.StartAll()
 	add := func(alias string, flags ...string) sandboxClient {
 		c.AddCommand(alias, flags...)
