@@ -31,7 +31,7 @@ func (s *S3) Hidden(ctx context.Context, prefix string) iter.Seq[string] {
 
 // UnhideCommand returns a shell command that removes the delete markers below prefix, and no data.
 func (s *S3) UnhideCommand(prefix string) string {
-	bucket := "--endpoint-url " + shell.Quote(s.core.EndpointURL().String()) + " --bucket " + shell.Quote(s.bucket)
+	bucket := s.bucketFlags()
 	return fmt.Sprintf(`aws s3api list-object-versions %s --prefix %s --query 'DeleteMarkers[].[Key,VersionId]' --output text | `+
 		`while read -r key version; do [ -z "$version" ] || aws s3api delete-object %[1]s --key "$key" --version-id="$version"; done`, bucket, shell.Quote(s.prefix+prefix))
 }
