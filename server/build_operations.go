@@ -48,6 +48,7 @@ func (s *Server) buildArchive(self record.Principal) {
 		Homes:   s.homeArchiver,
 		Scratch: filepath.Join(s.c.Node.Dir, "spool"),
 	})
+	s.openHome = backups.OpenHome
 	probeKeys := func(ctx context.Context) bool { return s.keyManager.ProbeKeys(ctx) } // the key manager needs the backups
 	s.archiver = archive.NewArchiver(backups, s.node, s.node, s.node, probeKeys, archive.ArchiverConfig{Metrics: archive.NewMetrics(s.registry), Logger: s.log})
 	s.registry.MustRegister(s.archiver, s.homeArchiver)

@@ -57,7 +57,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		Dir:          g.SandboxDir,
 		DiskIsScarce: func() bool { return s.processes.DiskIsScarce() },
 		HasRoom:      func(bytes, files int64) bool { return s.processes.HasRoom(bytes, files) },
-		OpenArchive:  func(ctx context.Context, f record.Files) (io.ReadCloser, error) { return s.homeArchiver.Open(ctx, f) },
+		OpenArchive:  func(ctx context.Context, f record.Files) (io.ReadCloser, error) { return s.openHome(ctx, f) },
 		Logger:       s.log,
 	})
 	s.homeArchiver = homearchive.New(s.node, s.homes, s.auth.Keys(), homearchive.Config{
@@ -67,6 +67,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		DescribeUser: func(user record.Principal) string { return s.describeUser(capacity.User(user)) },
 		Logger:       s.log,
 	})
+	s.openHome = s.homeArchiver.Open // a Simulation has no backups; see buildArchive
 	s.homeBrowser = homes.NewBrowser(s.homes)
 	s.placement = placement.New(s.node, s.isOnlyMember, placement.Config{Self: s.c.Node.Node, Process: s.node.Status().Process, Actor: self, Logger: s.log})
 	denied := func(alias string, user record.Principal, h upstream.HostUse) {

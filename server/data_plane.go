@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -97,6 +98,7 @@ type dataPlane struct {
 	placement       *placement.Placement
 	homes           *homes.Store
 	homeArchiver    *homearchive.Archiver
+	openHome        func(context.Context, record.Files) (io.ReadCloser, error)
 	homeBrowser     *homes.Browser
 	leavers         *leavers.Stopper
 	processes       *process.Runner

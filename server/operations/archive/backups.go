@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -54,6 +55,8 @@ type Homes interface {
 	ArchiveAll(ctx context.Context, progress func(adminapi.HomePass)) (adminapi.HomePass, error)
 	// Status reports what the homes would lose now. It returns nil if no stdio server has files.
 	Status(ctx context.Context) (*adminapi.HomeBackups, error)
+	// Open returns the stream of f.Archive.
+	Open(ctx context.Context, f record.Files) (io.ReadCloser, error)
 }
 
 // A Replica is the part of a raftnode.Node that backups use.
@@ -82,6 +85,8 @@ type Backups struct {
 	c        Config
 	working  atomic.Bool           // this process is running a backup or prune
 	reloaded atomic.Pointer[Rules] // overrides c; see current
+
+	successions sync.Map // the results of isSuccessor; at most one for each recovery and timeline
 
 	// queryWorking queries another node's working flag. NewArchiver sets it. If it is nil, no node
 	// is queried.

@@ -14,6 +14,7 @@
 //   - Nothing is deleted that is needed by the retention policy, a hold, the latest good backup, or
 //     a point within the point-in-time recovery window. That includes the archives of homes, unless a
 //     home is discarded.
+//   - No archive of a home is deleted or hidden while a cluster on another timeline can need it.
 //
 // It does not depend on the admin API or the configuration file.
 package archive

@@ -14,18 +14,15 @@ import (
 	"github.com/mcpraft/mcpraft/wal"
 )
 
-// otherTimelineAge is the age up to which the latest backup of another timeline can belong to a running cluster.
-const otherTimelineAge = 7 * 24 * time.Hour
-
 // homeObjects returns the archives of homes that are next to backups. It has no keys.
 func homeObjects(backups snapshot.Backups) homearchive.Objects {
 	return homearchive.Objects{Store: backups.Store, Cluster: backups.Cluster}
 }
 
-// retainOtherTimelines retains the latest backup of each other timeline, if it is recent and has homes. A restored copy
-// of the cluster can share the destination, and only that backup shows which archives are the copy's latest.
-func retainOtherTimelines(verdicts []snapshot.Verdict, current record.Timeline, now time.Time) {
-	seen := map[record.Timeline]bool{current: true}
+// retainOtherTimelines retains the latest backup of each other timeline, if it has homes and the timeline may run.
+// Only that backup shows which inherited archives are that timeline's latest.
+func retainOtherTimelines(verdicts []snapshot.Verdict, others *otherTimelines) {
+	seen := make(map[record.Timeline]bool)
 	for i, verdict := range slices.Backward(verdicts) {
 		backup := verdict.Backup
 		timeline := backup.State.Timeline
@@ -33,7 +30,7 @@ func retainOtherTimelines(verdicts []snapshot.Verdict, current record.Timeline, 
 			continue
 		}
 		seen[timeline] = true
-		if backup.Homes() > 0 && now.Sub(backup.Created) < otherTimelineAge {
+		if backup.Homes() > 0 && slices.Contains(others.running, timeline) {
 			verdicts[i].Keep = append(verdict.Keep, fmt.Sprintf("it has the latest homes of timeline %s", timeline))
 		}
 	}
@@ -43,9 +40,9 @@ func retainOtherTimelines(verdicts []snapshot.Verdict, current record.Timeline, 
 //
 // A point in time names the archives of its base backup, and those that were recorded since. The backups in between
 // can be gone, so the sweep retains the second kind by the time of their upload.
-func (b *Backups) planSweep(ctx context.Context, backups snapshot.Backups, s *Survey, p *Pruning, now time.Time) (*homearchive.Sweep, error) {
+func (b *Backups) planSweep(ctx context.Context, backups snapshot.Backups, s *Survey, p *Pruning, others *otherTimelines) (*homearchive.Sweep, error) {
 	objects := homeObjects(backups)
-	sweep := objects.NewSweep(now)
+	sweep := objects.NewSweep(others.now, others.neededBy)
 	view, _, err := b.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
 		return nil, err
@@ -74,7 +71,7 @@ func (b *Backups) planSweep(ctx context.Context, backups snapshot.Backups, s *Su
 		}
 	}
 
-	periods := b.restorablePeriods(s, retained, p.Segments, now)
+	periods := b.restorablePeriods(s, retained, p.Segments, others.now)
 	for _, period := range periods {
 		sweep.RetainRecorded(period)
 	}

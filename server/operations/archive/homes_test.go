@@ -42,6 +42,7 @@ func newHomesWorld(t *testing.T, o Options) *homesWorld {
 	w.a.replica = clockedReplica{w.replica}
 	w.a.keys = fixedRing{ring: w.policy.Ring}
 	w.objects = homearchive.Objects{Store: w.clocked, Cluster: w.replica.Machine.Meta().ClusterID, Keys: w.policy.Ring}
+	w.objects.Timeline = w.replica.Machine.Meta().Timeline
 	w.replica.Watch(w.a.HomesChanged)
 	notes := record.Upstream{Alias: "notes", Transport: record.TransportStdio, Command: "notes", Files: record.FilesKeep, SessionMode: record.ModePerPrincipal}
 	w.replica.Must(t, self, &fsm.PutUpstream{Upstream: notes})

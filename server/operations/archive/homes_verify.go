@@ -163,7 +163,7 @@ func (c *homesCheck) read(ctx context.Context, objects homearchive.Objects, file
 // failed counts an archive that cannot be read. That is no damage if its home was discarded.
 func (c *homesCheck) failed(ctx context.Context, archive snapshot.HomeArchive, damage error) error {
 	ref, _ := homearchive.ParseRef(archive.Name)
-	discarded, err := homeObjects(c.backups).Discarded(ctx, ref.Alias, ref.Owner, archive.Copied)
+	discarded, err := c.wasDiscarded(ctx, ref, archive.Copied)
 	if err != nil {
 		return err
 	}
@@ -179,6 +179,26 @@ func (c *homesCheck) failed(ctx context.Context, archive snapshot.HomeArchive, d
 	}
 	c.mu.Unlock()
 	return c.cluster.recordHomeArchive(ctx, archive, true)
+}
+
+// wasDiscarded reports whether the home of an archive was discarded after it was copied. A marker does not suffice while
+// this cluster has the home, because another timeline can have stored that marker.
+func (c *homesCheck) wasDiscarded(ctx context.Context, ref homearchive.Ref, copied record.LogTime) (bool, error) {
+	markers, err := homeObjects(c.backups).Markers(ctx, ref.Alias, ref.Owner, copied)
+	if err != nil || len(markers) == 0 {
+		return false, err
+	}
+	view, _, err := c.cluster.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	if err != nil {
+		return false, err
+	}
+	defer view.Close()
+	files, err := view.Files(0, ref.Alias, ref.Owner)
+	if err != nil {
+		return false, err
+	}
+	stillBound := files.Node != "" && files.Created == ref.Created
+	return !stillBound, nil
 }
 
 // damage returns an Integrity error if an archive or their list is damaged.

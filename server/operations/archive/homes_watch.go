@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -14,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/operations/homearchive"
+	"github.com/mcpraft/mcpraft/snapshot"
 )
 
 const (
@@ -21,6 +23,8 @@ const (
 	concurrentDiscards = 8
 	discardTimeout     = time.Minute // for the archives of one home
 	maxDiscardPause    = 30 * time.Second
+
+	discardSurveyTimeout = 10 * time.Minute
 
 	// unreachableDiscardAge is how long a cluster without a destination reports the archives of a discarded home. It
 	// then drops the record, which names the user.
@@ -43,9 +47,10 @@ func (a *Archiver) WatchHomes(ctx context.Context, _ raftnode.Term) error {
 	defer a.alarms.Clear(raftnode.AlarmHomeDamage)
 	defer a.alarms.Clear(raftnode.AlarmHomeDiscard)
 	backoff := wait.Backoff{Min: minPause, Max: maxDiscardPause}
+	var spared sparedDiscards
 	for ctx.Err() == nil {
 		began := time.Now()
-		found, err := a.scanHomes(ctx)
+		found, err := a.scanHomes(ctx, spared.until, "")
 		if err != nil {
 			return err
 		}
@@ -55,20 +60,21 @@ func (a *Archiver) WatchHomes(ctx context.Context, _ raftnode.Term) error {
 		if a.c.Store == nil {
 			err = a.abandonDiscarded(ctx, found)
 		} else {
-			err = a.deleteDiscarded(ctx, found)
+			err = a.deleteDiscarded(ctx, found, &spared)
 		}
 		if ctx.Err() != nil {
 			break
 		}
 		if err != nil {
 			a.alarms.Raise(raftnode.AlarmHomeDiscard, found.discardAlarm(err))
+			spared = sparedDiscards{}
 			_ = wait.Sleep(ctx, max(scanPause, backoff.Next()))
 			continue
 		}
-		a.alarms.Clear(raftnode.AlarmHomeDiscard)
+		a.alarm(raftnode.AlarmHomeDiscard, spared.alarm())
 		backoff.Reset()
 		_ = wait.Sleep(ctx, scanPause)
-		_ = wait.For(ctx, a.homesChanged)
+		spared.await(ctx, a.homesChanged)
 	}
 	return nil
 }
@@ -77,19 +83,20 @@ func (a *Archiver) WatchHomes(ctx context.Context, _ raftnode.Term) error {
 type homeScan struct {
 	meta         fsm.Meta
 	discarded    int
-	batch        []record.Files // the first discarded homes
+	batch        []record.Files // the first discarded homes that have not been examined
 	damaged      int
 	firstDamaged record.Files
 }
 
-func (a *Archiver) scanHomes(ctx context.Context) (homeScan, error) {
+// scanHomes scans the homes after the fsm.FilesKey behind. Its batch omits the discards up to the time examined.
+func (a *Archiver) scanHomes(ctx context.Context, examined record.LogTime, behind string) (homeScan, error) {
 	view, _, err := a.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return homeScan{}, err
 	}
 	defer view.Close()
 	found := homeScan{meta: view.Meta()}
-	for files, err := range view.AllFiles(0, "", "") {
+	for files, err := range view.AllFiles(0, "", behind) {
 		if err != nil {
 			return homeScan{}, err
 		}
@@ -101,7 +108,7 @@ func (a *Archiver) scanHomes(ctx context.Context) (homeScan, error) {
 		}
 		if files.Discarded != 0 {
 			found.discarded++
-			if len(found.batch) < maxDiscardBatch {
+			if files.Discarded > examined && len(found.batch) < maxDiscardBatch {
 				found.batch = append(found.batch, files)
 			}
 		}
@@ -131,22 +138,74 @@ func (s homeScan) discardAlarm(failure error) string {
 	return fmt.Sprintf("the archives of %s remain: %s", which, alarmMessage(failure))
 }
 
-// deleteDiscarded deletes the archives of the homes in found.batch. It continues after one failure, which can be
-// limited to a home, and stops at a further failure.
-func (a *Archiver) deleteDiscarded(ctx context.Context, found homeScan) error {
-	if found.discarded == 0 {
+// deleteDiscarded deletes the archives of the discarded homes that found begins to list. It adds a home to spared if
+// another timeline needs some of its archives.
+func (a *Archiver) deleteDiscarded(ctx context.Context, found homeScan, spared *sparedDiscards) error {
+	if len(found.batch) == 0 {
 		return nil
 	}
-	backups, err := a.backups(ctx)
+	d, err := a.newDeletion(ctx, spared)
 	if err != nil {
 		return err
 	}
-	objects := homeObjects(backups)
+	batch := found.batch
+	for len(batch) > 0 {
+		if err := d.deleteBatch(ctx, batch); err != nil {
+			return err
+		}
+		if len(batch) < maxDiscardBatch {
+			break
+		}
+		last := batch[len(batch)-1].ID
+		next, err := a.scanHomes(ctx, spared.until, fsm.FilesKey(last.Alias, last.Owner()))
+		if err != nil {
+			return err
+		}
+		batch = next.batch
+	}
+	spared.until = found.meta.LogTime
+	return nil
+}
+
+// A deletion deletes the archives of discarded homes, based on one survey of the destination.
+type deletion struct {
+	cluster *Backups
+	backups snapshot.Backups
+	survey  *Survey
+	others  *otherTimelines
+
+	mu     sync.Mutex
+	spared *sparedDiscards
+}
+
+func (b *Backups) newDeletion(ctx context.Context, spared *sparedDiscards) (*deletion, error) {
+	backups, err := b.backups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, discardSurveyTimeout)
+	defer cancel()
+	survey, err := b.Survey(ctx)
+	if err != nil {
+		return nil, discardError("read "+backups.Store.String(), err)
+	}
+	others, err := findOtherTimelines(ctx, backups, survey, b.replica.RetentionTime())
+	if err == nil {
+		err = others.readLists(ctx, backups, survey)
+	}
+	if err != nil {
+		return nil, discardError("read "+backups.Store.String(), err)
+	}
+	return &deletion{cluster: b, backups: backups, survey: survey, others: others, spared: spared}, nil
+}
+
+// deleteBatch continues after one failure, which can be limited to a home, and stops at a further failure.
+func (d *deletion) deleteBatch(ctx context.Context, batch []record.Files) error {
 	var failure error
-	for homes := range slices.Chunk(found.batch, concurrentDiscards) {
+	for homes := range slices.Chunk(batch, concurrentDiscards) {
 		var deletes errgroup.Group
 		for _, files := range homes {
-			deletes.Go(func() error { return a.deleteArchives(ctx, objects, &files) })
+			deletes.Go(func() error { return d.deleteArchives(ctx, &files) })
 		}
 		err := deletes.Wait()
 		if err != nil && failure != nil {
@@ -159,14 +218,33 @@ func (a *Archiver) deleteDiscarded(ctx context.Context, found homeScan) error {
 	return failure
 }
 
-func (a *Archiver) deleteArchives(ctx context.Context, objects homearchive.Objects, files *record.Files) error {
+func (d *deletion) deleteArchives(ctx context.Context, files *record.Files) error {
 	ctx, cancel := context.WithTimeout(ctx, discardTimeout)
 	defer cancel()
-	if err := objects.DeleteDiscarded(ctx, files); err != nil {
-		return fault.New(fault.Of(err), "cannot delete %s in %s: %v", objects.Dir(files.ID), objects.Store, err).
-			WithHint("the leader tries again; to find the cause, run `mcpraft backup test-destination`")
+	objects := homeObjects(d.backups)
+	dir := objects.Dir(files.ID)
+	action := fmt.Sprintf("delete %s in %s", dir, objects.Store)
+	timeline := d.survey.Timeline
+	marker := homearchive.Marker{Timeline: timeline, At: files.Discarded, Date: d.survey.Offsets[timeline].Date(files.Discarded)}
+	if err := objects.MarkDiscarded(ctx, files.ID, marker); err != nil {
+		return discardError(action, err)
 	}
-	return a.propose(ctx, 0, &fsm.UpdateHomeArchives{ID: files.ID, Deleted: files.Discarded})
+	sparedFor, err := objects.DeleteDiscarded(ctx, files, d.others.neededBy)
+	if err != nil {
+		return discardError(action, err)
+	}
+	if len(sparedFor) == 0 {
+		return d.cluster.propose(ctx, 0, &fsm.UpdateHomeArchives{ID: files.ID, Deleted: files.Discarded})
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.spared.add(dir, sparedFor, d.backups, d.others)
+	return nil
+}
+
+func discardError(action string, err error) error {
+	return fault.New(fault.Of(err), "cannot %s: %v", action, err).
+		WithHint("the leader tries again; to find the cause, run `mcpraft backup test-destination`")
 }
 
 // abandonDiscarded drops the discards that a node without a destination has reported for long enough. It returns an

@@ -66,7 +66,7 @@ func TestRefusedDiscardRaisesAnAlarmAndSparesALaterHome(t *testing.T) {
 		if alarm := w.raised.now(raftnode.AlarmHomeDiscard); !strings.Contains(alarm, w.objects.Dir(before.ID)) {
 			t.Errorf("the alarm is %q", alarm)
 		}
-		if _, err := w.objects.OpenUnlessDiscarded(t.Context(), &before); fault.Of(err) != fault.NotFound || w.store.Bytes(name) == nil {
+		if err := w.a.checkNotDiscarded(t.Context(), &before); fault.Of(err) != fault.NotFound || w.store.Bytes(name) == nil {
 			t.Errorf("a restore of the discarded home returns %v", err)
 		}
 
@@ -82,9 +82,7 @@ func TestRefusedDiscardRaisesAnAlarmAndSparesALaterHome(t *testing.T) {
 		if alarm := w.raised.now(raftnode.AlarmHomeDiscard); alarm != "" || later.Discarded != 0 {
 			t.Errorf("the alarm is %q, and the record %+v", alarm, later)
 		}
-		stream, err := w.objects.OpenUnlessDiscarded(t.Context(), &later)
-		w.must(err)
-		w.must(stream.Close())
+		w.must(w.a.checkNotDiscarded(t.Context(), &later))
 
 		// The marker of the discard does not hide the loss of a later archive.
 		m := w.backUp()

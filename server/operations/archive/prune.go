@@ -98,9 +98,13 @@ func (b *Backups) planPrune(ctx context.Context, backups snapshot.Backups) (Prun
 	if err != nil {
 		return Pruning{}, nil, err
 	}
-	retainOtherTimelines(plan.Verdicts, s.Timeline, now)
+	others, err := findOtherTimelines(ctx, backups, s, now)
+	if err != nil {
+		return Pruning{}, nil, err
+	}
+	retainOtherTimelines(plan.Verdicts, others)
 	p := Pruning{PrunePlan: plan, PrunedArchive: gone}
-	sweep, err := b.planSweep(ctx, backups, s, &p, now)
+	sweep, err := b.planSweep(ctx, backups, s, &p, others)
 	return p, sweep, err
 }
 
@@ -148,12 +152,9 @@ func (s *Survey) expired(since record.LogTime) (needed map[baseName]bool, gone P
 // newer than the current one, or is still growing, belongs to another site, and this cluster may be
 // the abandoned one.
 func (s *Survey) abandoned(c wal.Chain, since record.LogTime) bool {
-	current := s.Chain(s.Timeline).Runs
-	if len(current) == 0 || s.Offsets[s.Timeline].Date(current[0][0].FirstTime) >= since || wal.CompareTimelines(c.Timeline, s.Timeline) >= 0 {
-		return false
-	}
-	end := c.Runs[len(c.Runs)-1]
-	return s.Offsets[c.Timeline].Date(end[len(end)-1].FirstTime) < since
+	isArchiving := len(s.Chain(s.Timeline).Runs) > 0
+	isOlder := wal.CompareTimelines(c.Timeline, s.Timeline) < 0
+	return isArchiving && isOlder && s.activity().silentSince(c.Timeline).Before(since.Time())
 }
 
 // A baseName identifies a base backup by timeline and index.

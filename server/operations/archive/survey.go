@@ -16,17 +16,18 @@ import (
 // A Survey is an inventory of the destination, built from object names and manifests, along with
 // what the replicated state expects to be there.
 type Survey struct {
-	Cluster  record.ID
-	Timeline record.Timeline // the cluster's current timeline
-	Now      record.LogTime  // log time of the cluster's latest entry
-	Archive  record.Archive
-	Chains   []wal.Chain       // ordered by timeline
-	Backups  []snapshot.Backup // oldest first, including damaged backups
-	Labels   []wal.Label       // ordered by timeline and index
-	Named    []record.Label    // labels of the current timeline that should be in Labels
-	Offsets  snapshot.Offsets
-	Promise  record.LogTime // date of the start of the point-in-time recovery window
-	Locked   []Locked       // backups that this node's keys cannot restore, oldest first; set by Archiver.Status
+	Cluster   record.ID
+	Timeline  record.Timeline // the cluster's current timeline
+	Now       record.LogTime  // log time of the cluster's latest entry
+	Recovered record.LogTime  // when the current timeline began, or 0; see fsm.View.RecoveredAt
+	Archive   record.Archive
+	Chains    []wal.Chain       // ordered by timeline
+	Backups   []snapshot.Backup // oldest first, including damaged backups
+	Labels    []wal.Label       // ordered by timeline and index
+	Named     []record.Label    // labels of the current timeline that should be in Labels
+	Offsets   snapshot.Offsets
+	Promise   record.LogTime // date of the start of the point-in-time recovery window
+	Locked    []Locked       // backups that this node's keys cannot restore, oldest first; set by Archiver.Status
 }
 
 // Survey lists the contents of the destination. It reads the replicated state first, then lists
@@ -87,6 +88,11 @@ func (b *Backups) archive(ctx context.Context, s *Survey) (record.Archive, error
 	s.Timeline = view.Meta().Timeline
 	s.Now = view.Meta().LogTime
 	s.Offsets.Add(s.Timeline, view.Meta().ClockOffsets)
+	recovered, err := view.RecoveredAt()
+	if err != nil {
+		return record.Archive{}, err
+	}
+	s.Recovered = recovered
 	a, err := view.Archive()
 	if err != nil {
 		return a, err

@@ -86,16 +86,17 @@ func (a *Archiver) objects() (Objects, error) {
 			WithStep(fault.StepConfigure).
 			WithHint("set backup.destination to the same value on every node")
 	}
-	return Objects{Store: a.c.Store, Cluster: a.node.Meta().ClusterID, Keys: a.keys}, nil
+	meta := a.node.Meta()
+	return Objects{Store: a.c.Store, Cluster: meta.ClusterID, Keys: a.keys, Timeline: meta.Timeline}, nil
 }
 
-// Open returns the stream of f.Archive; see homes.Config.OpenArchive.
+// Open returns the stream of f.Archive. It does not check whether the home was discarded.
 func (a *Archiver) Open(ctx context.Context, f record.Files) (io.ReadCloser, error) {
 	objects, err := a.objects()
 	if err != nil {
 		return nil, err
 	}
-	return objects.OpenUnlessDiscarded(ctx, &f)
+	return objects.Open(ctx, &f)
 }
 
 // A condition compares a home with its latest archive.

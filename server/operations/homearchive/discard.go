@@ -2,9 +2,11 @@ package homearchive
 
 import (
 	"context"
-	"io"
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
@@ -12,64 +14,122 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/blob"
 )
 
-// markerPrefix begins the names of the discard markers. A marker is an empty object that has the log time of a discard
-// in its name. It outlasts the record, which names the user, and distinguishes a discarded archive from a lost archive.
+// A Marker records that a timeline has discarded an owner's home. It is the name of an empty object. It outlasts the
+// record, which names the user, and distinguishes a discarded archive from a lost archive.
+type Marker struct {
+	Timeline record.Timeline
+	At       record.LogTime
+	Date     record.LogTime // of At, because timelines can have different clock offsets
+}
+
+func (m Marker) String() string {
+	return fmt.Sprintf("%s_%d_%d", m.Timeline, uint64(m.At), uint64(m.Date))
+}
+
+func parseMarker(name string) (Marker, bool) {
+	parts := strings.Split(name, "_")
+	if len(parts) != 3 {
+		return Marker{}, false
+	}
+	timeline, err := record.ParseTimeline(parts[0])
+	if err != nil {
+		return Marker{}, false
+	}
+	at, err := strconv.ParseUint(parts[1], 10, 64)
+	if err != nil {
+		return Marker{}, false
+	}
+	date, err := strconv.ParseUint(parts[2], 10, 64)
+	if err != nil {
+		return Marker{}, false
+	}
+	return Marker{Timeline: timeline, At: record.LogTime(at), Date: record.LogTime(date)}, true
+}
+
+// markerPrefix begins the names of the discard markers.
 func (o Objects) markerPrefix() string { return "v1/" + o.Cluster.String() + "/discarded/" }
 
 // Dir returns the directory that has the archives of id.
 func (o Objects) Dir(id record.FilesID) string { return o.prefix() + homeDir(id.Alias, id.Owner()) }
 
-// DeleteDiscarded deletes the archives of the homes that the owner of f had before f.Discarded. It can be repeated.
-func (o Objects) DeleteDiscarded(ctx context.Context, f *record.Files) error {
-	marker := o.markerPrefix() + homeDir(f.ID.Alias, f.ID.Owner()) + strconv.FormatUint(uint64(f.Discarded), 10)
-	err := o.Store.Put(ctx, marker, strings.NewReader(""), blob.IfAbsent)
-	if err != nil && fault.Of(err) != fault.Conflict {
-		return err
+// MarkDiscarded stores a marker for the owner id. It can be repeated.
+func (o Objects) MarkDiscarded(ctx context.Context, id record.FilesID, marker Marker) error {
+	name := o.markerPrefix() + homeDir(id.Alias, id.Owner()) + marker.String()
+	err := o.Store.Put(ctx, name, strings.NewReader(""), blob.IfAbsent)
+	if fault.Of(err) == fault.Conflict {
+		return nil
 	}
-	for object, err := range o.Store.List(ctx, o.Dir(f.ID), "") {
-		if err != nil {
-			return err
-		}
-		ref, ok := ParseRef(strings.TrimPrefix(object.Name, o.prefix()))
-		ofLaterHome := ref.Created >= f.Discarded || ref.ID == f.Archive.ID
-		if !ok || ofLaterHome {
-			continue
-		}
-		if err := o.Store.Delete(ctx, object.Name); err != nil {
-			return err
-		}
-		if err := failpoint.Eval("homearchive/deleted"); err != nil {
-			return err
-		}
-	}
-	return nil
+	return err
 }
 
-// Discarded reports whether an owner's home was discarded after the log time at which it was copied.
-func (o Objects) Discarded(ctx context.Context, alias, owner string, copied record.LogTime) (bool, error) {
+// Markers returns the discards of an owner's homes after a log time, on all timelines.
+func (o Objects) Markers(ctx context.Context, alias, owner string, after record.LogTime) ([]Marker, error) {
 	dir := o.markerPrefix() + homeDir(alias, owner)
-	for marker, err := range o.Store.List(ctx, dir, "") {
+	var markers []Marker
+	for object, err := range o.Store.List(ctx, dir, "") {
 		if err != nil {
-			return false, err
+			return nil, err
 		}
-		at, err := strconv.ParseUint(strings.TrimPrefix(marker.Name, dir), 10, 64)
-		if err == nil && record.LogTime(at) > copied {
-			return true, nil
+		marker, ok := parseMarker(strings.TrimPrefix(object.Name, dir))
+		if ok && marker.At > after {
+			markers = append(markers, marker)
 		}
 	}
-	return false, nil
+	return markers, nil
 }
 
-// OpenUnlessDiscarded is like Open, but returns NotFound for the archive of a discarded home. A restored state can name
-// such an archive, and the destination can have retained it.
-func (o Objects) OpenUnlessDiscarded(ctx context.Context, f *record.Files) (io.ReadCloser, error) {
-	discarded, err := o.Discarded(ctx, f.ID.Alias, f.ID.Owner(), f.Archive.At)
+// A StoredArchive is an archive in a listing of the destination.
+type StoredArchive struct {
+	Ref
+	Name   string // as in snapshot.HomeArchive
+	Stored time.Time
+}
+
+// parseListed returns false for an object that is not an archive.
+func (o Objects) parseListed(object blob.Info) (StoredArchive, bool) {
+	name := strings.TrimPrefix(object.Name, o.prefix())
+	ref, ok := ParseRef(name)
+	return StoredArchive{Ref: ref, Name: name, Stored: object.Modified}, ok
+}
+
+// NeededBy returns the other timelines on which a running cluster can need an archive.
+type NeededBy func(StoredArchive) []record.Timeline
+
+// DeleteDiscarded deletes the archives of the homes that the owner of f had before f.Discarded. It spares the archives
+// that another timeline needs, unless that timeline has discarded the home too, and returns those timelines. It can be
+// repeated.
+func (o Objects) DeleteDiscarded(ctx context.Context, f *record.Files, neededBy NeededBy) (map[record.Timeline]bool, error) {
+	markers, err := o.Markers(ctx, f.ID.Alias, f.ID.Owner(), 0)
 	if err != nil {
 		return nil, err
 	}
-	if discarded {
-		return nil, fault.New(fault.NotFound, "the home was discarded after this archive was stored").
-			WithHint("to start with an empty home, run: mcpraft upstreams files %s --id %s --discard", f.ID.Alias, f.ID.Owner())
+	sparedFor := make(map[record.Timeline]bool)
+	for object, err := range o.Store.List(ctx, o.Dir(f.ID), "") {
+		if err != nil {
+			return nil, err
+		}
+		archive, ok := o.parseListed(object)
+		ofLaterHome := archive.Created >= f.Discarded || archive.ID == f.Archive.ID
+		if !ok || ofLaterHome {
+			continue
+		}
+		spared := false
+		for _, timeline := range neededBy(archive) {
+			discardsIt := func(m Marker) bool { return m.Timeline == timeline && m.At > archive.Created }
+			if !slices.ContainsFunc(markers, discardsIt) {
+				sparedFor[timeline] = true
+				spared = true
+			}
+		}
+		if spared {
+			continue
+		}
+		if err := o.Store.Delete(ctx, object.Name); err != nil {
+			return nil, err
+		}
+		if err := failpoint.Eval("homearchive/deleted"); err != nil {
+			return nil, err
+		}
 	}
-	return o.Open(ctx, f)
+	return sparedFor, nil
 }

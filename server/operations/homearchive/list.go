@@ -1,6 +1,8 @@
 package homearchive
 
 import (
+	"crypto/rand"
+	"encoding/binary"
 	"strconv"
 	"strings"
 
@@ -36,6 +38,20 @@ type Ref struct {
 	Owner   string
 	Created record.LogTime // of the home
 	ID      record.ID
+}
+
+// newArchiveID returns an ID that begins with the timeline that stores the archive. The rest is random.
+func newArchiveID(timeline record.Timeline) record.ID {
+	var id record.ID
+	binary.BigEndian.PutUint32(id[0:], timeline.Number)
+	binary.BigEndian.PutUint32(id[4:], timeline.Salt)
+	rand.Read(id[8:])
+	return id
+}
+
+// Timeline returns the timeline that has stored the archive.
+func (r Ref) Timeline() record.Timeline {
+	return record.Timeline{Number: binary.BigEndian.Uint32(r.ID[0:]), Salt: binary.BigEndian.Uint32(r.ID[4:])}
 }
 
 // ParseRef parses the name in a snapshot.HomeArchive. It returns false for an object that is not an archive.

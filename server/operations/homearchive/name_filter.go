@@ -7,15 +7,16 @@ const (
 	filterProbes = 4
 )
 
-// A nameFilter is a Bloom filter, because the retained backups can name any number of archives. It never misses a name
+// A NameFilter is a Bloom filter, because the retained backups can name any number of archives. It never misses a name
 // that was added. It wrongly reports one name in a million after a million additions, and one in 200 after ten million.
 // Each filter errs for other names, so such an archive remains only until a later sweep. The zero value is empty.
-type nameFilter struct {
+type NameFilter struct {
 	seed maphash.Seed
 	bits []byte
 }
 
-func (f *nameFilter) add(name string) {
+// Add adds a name.
+func (f *NameFilter) Add(name string) {
 	if f.bits == nil {
 		f.seed = maphash.MakeSeed()
 		f.bits = make([]byte, filterBits/8)
@@ -25,7 +26,8 @@ func (f *nameFilter) add(name string) {
 	}
 }
 
-func (f *nameFilter) mayHave(name string) bool {
+// MayHave reports whether name can have been added.
+func (f *NameFilter) MayHave(name string) bool {
 	if f.bits == nil {
 		return false
 	}
@@ -37,7 +39,7 @@ func (f *nameFilter) mayHave(name string) bool {
 	return true
 }
 
-func (f *nameFilter) probes(name string) (bits [filterProbes]uint32) {
+func (f *NameFilter) probes(name string) (bits [filterProbes]uint32) {
 	hash := maphash.String(f.seed, name)
 	first := uint32(hash)
 	step := uint32(hash>>32) | 1

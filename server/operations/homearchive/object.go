@@ -2,7 +2,6 @@ package homearchive
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"io"
 
@@ -24,6 +23,8 @@ type Objects struct {
 	Store   blob.Store
 	Cluster record.ID
 	Keys    Keys
+
+	Timeline record.Timeline // of the cluster; only Put needs it
 }
 
 // prefix begins the names of all archives.
@@ -43,7 +44,7 @@ func (o Objects) Put(ctx context.Context, f *record.Files, stream io.Reader) err
 	if err != nil {
 		return err
 	}
-	rand.Read(f.Archive.ID[:])
+	f.Archive.ID = newArchiveID(o.Timeline)
 	f.Archive.Key, err = o.Keys.Seal(record.PurposeHomeArchive, []byte(f.ArchiveBinding()), seal.FormatKeys(key))
 	if err != nil {
 		return err

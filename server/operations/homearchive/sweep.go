@@ -35,15 +35,17 @@ type Period struct{ From, Until time.Time }
 // unknown names alone. Its memory does not exceed about 40 MiB.
 type Sweep struct {
 	objects  Objects
-	needed   nameFilter
+	neededBy NeededBy
+	needed   NameFilter
 	released map[record.ID]struct{}
 	periods  []Period
 	unknown  time.Time // see RetainEarlier
 }
 
-// NewSweep returns a Sweep that retains only the archives that can still be recorded after now.
-func (o Objects) NewSweep(now time.Time) *Sweep {
-	return &Sweep{objects: o, released: make(map[record.ID]struct{}), periods: []Period{{From: now}}}
+// NewSweep returns a Sweep that retains only the archives that can still be recorded after now, and those that other
+// timelines need.
+func (o Objects) NewSweep(now time.Time, neededBy NeededBy) *Sweep {
+	return &Sweep{objects: o, neededBy: neededBy, released: make(map[record.ID]struct{}), periods: []Period{{From: now}}}
 }
 
 // Retain retains the archives in list, and the discard markers of their owners.
@@ -52,8 +54,8 @@ func (s *Sweep) Retain(list snapshot.HomeArchives) error {
 		if err != nil {
 			return err
 		}
-		s.needed.add(archive.Name)
-		s.needed.add(path.Dir(archive.Name))
+		s.needed.Add(archive.Name)
+		s.needed.Add(path.Dir(archive.Name))
 	}
 	return nil
 }
@@ -79,7 +81,7 @@ func (s *Sweep) Release(list snapshot.HomeArchives) error {
 			return nil
 		}
 		ref, ok := ParseRef(archive.Name)
-		if ok && !s.needed.mayHave(archive.Name) {
+		if ok && !s.needed.MayHave(archive.Name) {
 			s.released[ref.ID] = struct{}{}
 		}
 	}
@@ -146,20 +148,25 @@ func (s *Sweep) deleteAll(ctx context.Context, prefix string, expired func(blob.
 	return swept, cmp.Or(err, listErr)
 }
 
+// archiveExpired reports whether object can be deleted. If another timeline needs it, archiveExpired also retains the
+// discard markers of its owner.
 func (s *Sweep) archiveExpired(object blob.Info) bool {
-	name := strings.TrimPrefix(object.Name, s.objects.prefix())
-	ref, ok := ParseRef(name)
-	if !ok || s.needed.mayHave(name) || !object.Modified.After(s.unknown) {
+	archive, ok := s.objects.parseListed(object)
+	if !ok || s.needed.MayHave(archive.Name) || !archive.Stored.After(s.unknown) {
 		return false
 	}
-	_, released := s.released[ref.ID]
-	return released || !s.inPeriod(object.Modified)
+	if len(s.neededBy(archive)) > 0 {
+		s.needed.Add(path.Dir(archive.Name))
+		return false
+	}
+	_, released := s.released[archive.ID]
+	return released || !s.inPeriod(archive.Stored)
 }
 
 func (s *Sweep) markerExpired(marker blob.Info) bool {
 	owner := path.Dir(strings.TrimPrefix(marker.Name, s.objects.markerPrefix()))
 	allListsKnown := s.unknown.IsZero()
-	return allListsKnown && !s.needed.mayHave(owner) && !s.inPeriod(marker.Modified)
+	return allListsKnown && !s.needed.MayHave(owner) && !s.inPeriod(marker.Modified)
 }
 
 // inPeriod reports whether an object that was stored at the given time can have been recorded in a retained period.

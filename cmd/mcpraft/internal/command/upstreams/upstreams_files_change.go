@@ -119,6 +119,7 @@ func showFilesChange(p *cli.Page, spec adminapi.FilesChangeSpec, change adminapi
 		p.Line("%s %s", verb("would discard", "discarded"), describeDiscard(change))
 		if change.Archived > 0 {
 			p.Line("their archives are deleted too, within a minute; a bucket with Object Lock or versioning retains them for as long as its rules say")
+			p.Line("after a restore, archives that another cluster can need remain longer; mcpraft status reports them")
 		}
 	case spec.Unused:
 		p.Line("%s now serves its copies of the files of %s", spec.To, owners)
