@@ -56,12 +56,17 @@ func (s Schedule) wants(l snapshot.Level) bool {
 //
 // BackUp also takes a backup if the latest one predates encryption, but not until its second check.
 // Operators often take that backup manually right after the restart, and the two would conflict.
+// It takes another when a restored copy appears in the destination.
 func (a *Archiver) BackUp(ctx context.Context, _ raftnode.Term) error {
 	encrypted := "" // ID of the latest backup known to be encrypted
+	examined := ""  // see backUpIfCopied
 	first := true
 	return a.runScheduled(ctx, scheduledJob{name: "backup", alarm: raftnode.AlarmBackup, times: func() Times { return a.current().Schedule.Backup }, do: func(ctx context.Context) error {
 		if err := a.backUpIfDue(ctx); err != nil || first {
 			first = false
+			return err
+		}
+		if err := a.backUpIfCopied(ctx, &examined); err != nil {
 			return err
 		}
 		return a.backUpIfPlain(ctx, &encrypted)
