@@ -291,3 +291,18 @@ func TestOnlyADiscardInTheRestoredHistoryHidesAnArchive(t *testing.T) {
 		})
 	}
 }
+
+func TestVerifyAcceptsACopysBackupWithoutTheArchiveThatTheCopyDiscarded(t *testing.T) {
+	w := newHomesWorld(t, Options{})
+	w.archive("ann")
+	ofCopy := w.upload("ann")
+	w.backUpOn(newerTimeline, ofCopy)
+	w.discardOn(newerTimeline, "ann", time.Now().Add(time.Second))
+	w.store.Set(w.objects.Name(&ofCopy), nil)
+	backups, err := w.a.List(t.Context())
+	w.must(err)
+	check, err := w.a.Verify(t.Context(), backups[0].ID, snapshot.LevelFiles, nil)
+	if err != nil || check.DiscardedHomes != 1 {
+		t.Errorf("Verify = %+v, %v", check, err)
+	}
+}

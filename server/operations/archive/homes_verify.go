@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -198,7 +199,14 @@ func (c *homesCheck) wasDiscarded(ctx context.Context, ref homearchive.Ref, copi
 		return false, err
 	}
 	stillBound := files.Node != "" && files.Created == ref.Created
-	return !stillBound, nil
+	if !stillBound {
+		return true, nil
+	}
+
+	// The backup can be from a copy, which has discarded its home and an archive that only the copy needed.
+	timeline := c.manifest.State.Timeline
+	onlyOfCopy := timeline != view.Meta().Timeline && files.Archive.ID != ref.ID
+	return onlyOfCopy && slices.ContainsFunc(markers, func(m homearchive.Marker) bool { return m.Timeline == timeline }), nil
 }
 
 // damage returns an Integrity error if an archive or their list is damaged.
