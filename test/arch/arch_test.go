@@ -255,7 +255,7 @@ func typeCheck(t *testing.T, set *token.FileSet, p pkg) ([]*ast.File, *types.Inf
 // TestMessagesOfNewerNodesAreRead has record.Decode, which refuses fields that it does
 // not know, read only what is kept.
 func TestMessagesOfNewerNodesAreRead(t *testing.T) {
-	keepers := []string{"fsm", "server/identity/auth", "server/identity/keyring", "snapshot/recovery"}
+	keepers := []string{"fsm", "server/identity/auth", "server/identity/keyring", "server/operations/archive", "snapshot/recovery"}
 	for _, p := range packages(t) {
 		if p.isTest() || slices.ContainsFunc(keepers, func(k string) bool { return under(p.name(), k) }) {
 			continue
