@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
@@ -29,6 +30,24 @@ func parseLine(ctx context.Context, c *adminapi.Client, line adminapi.LineSpec) 
 // hasField reports whether err names an invalid field that starts with prefix.
 func hasField(err error, prefix string) bool {
 	return slices.ContainsFunc(fault.As(err).Fields(), func(f fault.FieldError) bool { return strings.HasPrefix(f.Path, prefix) })
+}
+
+// needsExpansion reports whether a new server of mcpraft dev has an argument whose value is one of its variables. Only
+// a package receives that value. A longer text stays, because servers such as mcp-remote expand it themselves.
+func (s *upstreamSave) needsExpansion() bool {
+	target, err := s.app.Target()
+	if err != nil || target.Context == cli.LaptopContext || s.keep {
+		return false
+	}
+	program, variables := serverentry.Unwrap(s.program)
+	for _, name := range variableNames(slices.Concat(variables, s.env)) {
+		reference := serverentry.Reference(name)
+		isValue := func(word string) bool { return word[len(valueName.FindString(word)):] == reference }
+		if slices.ContainsFunc(program, isValue) && slices.Contains(s.program, program[0]) { // a shell expands its own script
+			return true
+		}
+	}
+	return false
 }
 
 // adaptLocalLine prepares the line of a launcher for the command file of a local cluster. A line that this machine can

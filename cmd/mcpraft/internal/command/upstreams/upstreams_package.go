@@ -21,9 +21,9 @@ import (
 )
 
 // runsPackage reports whether the nodes will install the server. A local cluster runs an npx or uvx line as it
-// is, unless the command names a runner or prints a document.
+// is, unless the command names a runner, prints a document, or needs a node to expand an argument.
 func (s *upstreamSave) runsPackage(cmd *cobra.Command, spec *adminapi.UpstreamSpec) bool {
-	converts := s.file == "" || firstChanged(cmd, "command", "print") != ""
+	converts := s.file == "" || firstChanged(cmd, "command", "print") != "" || s.needsExpansion()
 	return spec.Package != "" || converts && spec.Transport == record.TransportStdio && serverentry.IsLaunch(s.program)
 }
 
