@@ -90,7 +90,8 @@ func testPackageImport(c *packageCluster) {
 	c.run(0, "upstreams import mcp.json --dry-run", "npm:test-db would be added")
 	c.run(0, "upstreams import mcp.json --yes", "added")
 	c.awaitReport(0, "imported", "1.1.0,planted-a,planted-a,")
-	c.run(8, "upstreams import mcp.json --yes", "already exists") // as for headers, sealed values cannot be compared
+	c.run(0, "upstreams import mcp.json --yes", "already exists")
+	c.run(8, "upstreams import mcp.json", "already exists") // the comparison of sealed values needs consent
 }
 
 func testPastedLines(c *packageCluster) {
