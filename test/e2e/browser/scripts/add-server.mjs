@@ -55,7 +55,7 @@ await field('command').waitFor();
 assert.match(await code(dialog), /^mcpraft upstreams add local-files .*--command local_files/s);
 await close();
 await addServer(page, 'ftp://127.0.0.1/mcp');
-await dialog.getByText('Invalid URL').waitFor();
+await dialog.getByText('Must have a host and no spaces').waitFor();
 await close();
 await click(page, 'Add server');
 await dialog.getByLabel('URL, command or name').fill('node /srv/server-memory.js --key planted');
