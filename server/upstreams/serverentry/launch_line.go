@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/Masterminds/semver/v3"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -84,8 +86,8 @@ func parseLine(spec adminapi.LineSpec) (*Launch, error) {
 	return l, nil
 }
 
-// RetainedVersion returns current if requested names the same package without an exact version, and otherwise
-// requested. The line of a README has no version, a tag or a range, and a new argument must not upgrade the package.
+// RetainedVersion returns current if requested names the same package without asking for another version, and
+// otherwise requested. The line of a README rarely has an exact version, and a new argument must not upgrade the package.
 func RetainedVersion(requested, current string) string {
 	next, err := record.ParsePackage(requested)
 	if err != nil || next.IsExact() {
@@ -95,7 +97,20 @@ func RetainedVersion(requested, current string) string {
 	if err != nil || stored.Unversioned() != next.Unversioned() {
 		return requested
 	}
+	if excludes(next.Version, stored.Version) {
+		return requested
+	}
 	return current
+}
+
+// excludes reports whether wanted is a range that version is outside of.
+func excludes(wanted, version string) bool {
+	allowed, err := semver.NewConstraint(wanted)
+	if err != nil || wanted == "" {
+		return false
+	}
+	parsed, err := semver.NewVersion(version)
+	return err == nil && !allowed.Check(parsed)
 }
 
 // Equivalent returns the npx or uvx line that runs the same package as the program of another launcher.

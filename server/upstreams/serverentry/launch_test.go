@@ -126,7 +126,7 @@ func TestALineAndItsWordsGiveTheSameResult(t *testing.T) {
 	}
 }
 
-func TestOnlyAnExactVersionReplacesTheCurrentVersion(t *testing.T) {
+func TestALineWithoutAnotherVersionRetainsTheCurrentVersion(t *testing.T) {
 	for _, c := range []struct{ line, current, want string }{
 		{"npx b --new", "npm:b@1.0.0", "npm:b@1.0.0"},
 		{"npx b@latest", "npm:b@1.0.0", "npm:b@1.0.0"},
@@ -189,5 +189,16 @@ func TestAnInvalidVariableOfALineNamesItsField(t *testing.T) {
 	fields := fault.As(err).Fields()
 	if len(fields) != 1 || fields[0].Path != "variables[1]" {
 		t.Errorf("the fields are %+v, want only variables[1]", fields)
+	}
+}
+
+func TestOnlyARangeWithoutTheStoredVersionReplacesIt(t *testing.T) {
+	for requested, retains := range map[string]bool{
+		"npm:crm": true, "npm:crm@next": true, "npm:crm@^1": true, "pypi:crm@>=1,<2": true, "npm:crm@^2": false, "pypi:crm@>=2": false,
+	} {
+		current := requested[:strings.Index(requested, ":")] + ":crm@1.4.0"
+		if got := RetainedVersion(requested, current); (got == current) != retains {
+			t.Errorf("%s became %s", requested, got)
+		}
 	}
 }
