@@ -12,16 +12,22 @@ import (
 // StartProxy returns the URL of a proxy for a node that connects only to the given registries.
 // It stands for a company's proxy, and lets the test use a mirror at any address.
 func StartProxy(t *testing.T, registries ...string) string {
-	hosts, err := egress.ParseHosts(registries)
+	dial := func(ctx context.Context, destination string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", destination)
+	}
+	return StartProxyWithDial(t, dial, registries...)
+}
+
+// StartProxyWithDial is like StartProxy, but connects to an allowed HOST:PORT with dial, which can
+// substitute a mock.
+func StartProxyWithDial(t *testing.T, dial func(context.Context, string) (net.Conn, error), allowed ...string) string {
+	hosts, err := egress.ParseHosts(allowed)
 	if err != nil {
 		t.Fatal(err)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
-	}
-	dial := func(ctx context.Context, destination string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", destination)
 	}
 	var serving sync.WaitGroup
 	serving.Go(func() {
