@@ -13,13 +13,14 @@ CI_PROGRAMS   := $(if $(CI),$(UNIT_PROGRAMS))
 tools: strace prometheus redis-server chromium softhsm2 $(UNIT_PROGRAMS) ## install strace, Prometheus, Redis, Chromium, SoftHSM2, nftables, iproute2, Python and a JDK for the tests; needs apt and root
 
 # Each target is a Debian package. PROGRAM shows that the package is installed.
-APT_PACKAGES := strace haproxy prometheus redis-server chromium softhsm2 nftables iproute2 openssl python3 python3-pip default-jdk-headless maven shellcheck
+APT_PACKAGES := strace haproxy prometheus redis-server chromium softhsm2 nftables iproute2 openssl python3 python3-pip default-jdk-headless maven shellcheck systemd
 softhsm2: PROGRAM := softhsm2-util
 nftables: PROGRAM := nft
 iproute2: PROGRAM := ip
 python3: PROGRAM := /usr/bin/python3
 python3-pip: PROGRAM := pip3
 maven: PROGRAM := mvn
+systemd: PROGRAM := systemd-analyze
 default-jdk-headless: PROGRAM := /usr/bin/javac
 
 # Debian starts HAProxy, Prometheus and Redis as services, which the tests do not need, so disable them.
@@ -185,6 +186,11 @@ bin/runtimes/installed bin/runtimes-3.14/installed: test/make/install.mk
 	@command -v micromamba >/dev/null || { echo "make packages-proof and make homes-proof need micromamba to install Node.js, Python, uv and Git from conda-forge"; exit 1; }
 	rm -rf $(@D)
 	micromamba create -y -q -p $(abspath $(@D)) -c conda-forge nodejs=26 python=$(PYTHON) uv 'git>=2.52'
+	@touch $@
+
+bin/mongodb/installed:
+	@command -v micromamba >/dev/null || { echo "make packages-proof needs micromamba to install MongoDB from conda-forge"; exit 1; }
+	micromamba create -y -q -p $(abspath $(@D)) -c conda-forge mongodb
 	@touch $@
 
 VSCODE_DIR = bin/vscode/lib/node_modules/code-server/lib/vscode

@@ -142,8 +142,10 @@ sandbox-servers: bin/python/installed chromium test-binary ## install published 
 	SANDBOX_PYTHON=$(abspath bin/python/bin/python) $(PROCESS_TEST) -v -timeout 30m ./test/proof/sandbox
 
 .PHONY: packages-proof
-packages-proof: bin/runtimes/installed chromium postgresql test-binary ## run twelve published npm and PyPI servers on three nodes from init, and measure their cost; needs micromamba
-	PACKAGES_RUNTIMES=$(abspath bin/runtimes) POSTGRES_BIN=$$(pg_config --bindir) $(PROCESS_TEST) -v -timeout 1h -skip TheirHomes ./test/proof/packages
+packages-proof: bin/runtimes/installed bin/runtimes-3.14/installed bin/mongodb/installed chromium postgresql redis-server systemd test-binary ## compare 30 published npm and PyPI servers with npx and uvx, also on a replaced node, and measure their cost; needs root, micromamba and user namespaces
+	PACKAGES_RUNTIMES=$(abspath bin/runtimes) PACKAGES_OLDER_RUNTIMES=$(abspath bin/runtimes-3.14) \
+		MONGOD=$(abspath bin/mongodb/bin/mongod) POSTGRES_BIN=$$(pg_config --bindir) \
+		$(PROCESS_TEST) -v -timeout 2h -parallel 2 -skip TheirHomes ./test/proof/packages
 
 .PHONY: homes-proof
 homes-proof: bin/runtimes-3.14/installed versitygw test-binary ## keep the data of three published servers through a replaced node, a destroyed node and a restore from S3; needs micromamba and user namespaces

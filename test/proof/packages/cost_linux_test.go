@@ -55,7 +55,7 @@ func costOf(t *testing.T, root int) (cpu, memory float64) {
 }
 
 // measure restarts the shared process of an upstream, and returns its cost after one call.
-func (c *cluster) measure(alias string, of call) (cpu, memory float64) {
+func (c *cluster) measure(alias string, of toolCall) (cpu, memory float64) {
 	pid := func() int {
 		if processes := c.show(alias).Processes; len(processes) > 0 {
 			return processes[0].PID
@@ -65,7 +65,7 @@ func (c *cluster) measure(alias string, of call) (cpu, memory float64) {
 	before := pid()
 	c.Run(0, "upstreams restart "+alias)
 	clustertest.Eventually(c.T, "a new process", func() bool { return !slices.Contains([]int{0, before}, pid()) })
-	c.call(alias+"__"+of[0], of[1], of[2])
+	c.call(alias+"__"+of.tool, of.arguments, of.want)
 	return costOf(c.T, pid())
 }
 
@@ -73,17 +73,17 @@ func (c *cluster) measure(alias string, of call) (cpu, memory float64) {
 func TestCostOfAStart(t *testing.T) {
 	compared := []struct {
 		name, line string
-		call       call
+		call       toolCall
 	}{
-		{"memory", "npx -y @modelcontextprotocol/server-memory@2026.8.31", call{"read_graph", `{}`, "entities"}},
-		{"everything", "npx -y @modelcontextprotocol/server-everything@2026.8.31", call{"get-sum", `{"a": 20, "b": 22}`, "42"}},
-		{"time", "uvx mcp-server-time@2026.10.19", call{"get_current_time", `{"timezone": "Asia/Tokyo"}`, "+09:00"}},
+		{"memory", "npx -y @modelcontextprotocol/server-memory@2026.8.31", toolCall{"read_graph", `{}`, "entities"}},
+		{"everything", "npx -y @modelcontextprotocol/server-everything@2026.8.31", toolCall{"get-sum", `{"a": 20, "b": 22}`, "42"}},
+		{"time", "uvx mcp-server-time@2026.10.19", toolCall{"get_current_time", `{"timezone": "Asia/Tokyo"}`, "+09:00"}},
 	}
 	var commands strings.Builder
 	for _, s := range compared {
 		words := strings.Fields(s.line)
-		fmt.Fprintf(&commands, "    %s: {command: %s, args: ['%s'], env: [HOME=%s], pass_env: [%s], sandbox: {level: 'off'}}\n",
-			s.name, words[0], strings.Join(words[1:], "', '"), t.TempDir(), strings.Join(downloadVariables, ", "))
+		fmt.Fprintf(&commands, "    %s: {command: %s, args: ['%s'], env: [HOME=%s, SSL_CERT_FILE=%s, NODE_EXTRA_CA_CERTS=%[5]s], sandbox: {level: 'off'}}\n",
+			s.name, words[0], strings.Join(words[1:], "', '"), t.TempDir(), machineCAs())
 	}
 	c := startCluster(t, "npm:@modelcontextprotocol/*,pypi:mcp-server-time", fmt.Sprintf("{allow_partial: true, read: [%s]}", runtimes(t)), commands.String())
 	for _, s := range compared {

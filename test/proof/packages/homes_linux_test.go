@@ -1,13 +1,9 @@
 package packages
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -63,10 +59,7 @@ func startHomesCluster(t *testing.T) *homesCluster {
 	sandbox := fmt.Sprintf("{allow_partial: true, network: none, read: [%s]}", readable)
 	c := &homesCluster{cluster: initCluster(t, flags, sandbox, ""), tokens: make(map[string]string)}
 	c.dataDir = shortDir(t)
-	for _, host := range firstHosts {
-		c.install(host)
-	}
-	c.awaitRunners()
+	c.installAll()
 	c.awaitVoters()
 	for _, s := range noteServers {
 		c.Run(0, "upstreams add "+s.alias+" --wait 10m -- "+s.line)
@@ -74,9 +67,7 @@ func startHomesCluster(t *testing.T) *homesCluster {
 	}
 	c.awaitPackages()
 	for _, user := range users {
-		var created struct{ Token string }
-		c.decode("token create "+user+" --role user", &created)
-		c.tokens[user] = created.Token
+		c.tokens[user] = c.createToken(user)
 	}
 	return c
 }
@@ -95,10 +86,7 @@ func (c *homesCluster) replaceNode(oldHost, newHost string) {
 		c.T.Errorf("the new node has no home: %+v", c.homes())
 	}
 
-	lines := slices.Collect(strings.Lines(c.Read("prod/shared.yaml")))
-	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, `"`+oldHost+":") })
-	c.Write("prod/shared.yaml", strings.Join(lines, ""))
-	c.admin("init prod")
+	c.unlist(oldHost)
 }
 
 // loseNode destroys a node that has all homes, and restores them on the other nodes.
@@ -166,14 +154,6 @@ func (c *homesCluster) gatherHomes(to string) {
 	}
 }
 
-// destroy kills a node and takes its disk away.
-func (c *homesCluster) destroy(name string) {
-	n := c.nodes[name]
-	n.Kill()
-	delete(c.nodes, name)
-	check(c.T, os.Rename(n.dir, shortDir(c.T)+"/destroyed")) // the deletion of its packages can wait
-}
-
 // writeAndRead has every user write the note of a new round to every server.
 func (c *homesCluster) writeAndRead() {
 	c.rounds++
@@ -215,16 +195,8 @@ func (c *homesCluster) mustCall(user, home string, call toolCall) {
 
 // callAs calls a tool with the official client, at /mcp of any node except avoided. It does not retry.
 func (c *homesCluster) callAs(user, avoided string, call toolCall) (text string, ok bool) {
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(c.Read("prod/ca.crt")))
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}
-	defer transport.CloseIdleConnections()
-	client := &http.Client{Transport: bearer{c.tokens[user], transport}}
-
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.nodes)), func(name string) bool { return name == avoided })
-	endpoint := &mcp.StreamableClientTransport{Endpoint: "https://" + c.nodes[names[0]].host + c.ports[mcpPort] + "/mcp", HTTPClient: client}
-	session, err := mcp.NewClient(&mcp.Implementation{Name: "proof", Version: "1"}, nil).Connect(c.T.Context(), endpoint, nil)
-	check(c.T, err)
+	session := c.connect(c.nodes[names[0]].host, c.tokens[user])
 	defer func() { _ = session.Close() }()
 
 	result, err := session.CallTool(c.T.Context(), &mcp.CallToolParams{Name: call.tool, Arguments: json.RawMessage(call.arguments)})
@@ -234,18 +206,6 @@ func (c *homesCluster) callAs(user, avoided string, call toolCall) (text string,
 	content, err := json.Marshal(result.Content)
 	check(c.T, err)
 	return string(content), !result.IsError
-}
-
-// A bearer adds a token to each request.
-type bearer struct {
-	token string
-	next  http.RoundTripper
-}
-
-func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header.Set("Authorization", "Bearer "+b.token)
-	return b.next.RoundTrip(r)
 }
 
 func (c *homesCluster) homes() []adminapi.Files {
@@ -267,36 +227,8 @@ func (c *homesCluster) nodeOfHome(alias, user string) string {
 	return ""
 }
 
-// awaitVoters waits until the running nodes are the voters.
-func (c *homesCluster) awaitVoters() {
-	clustertest.Eventually(c.T, "every node votes", func() bool {
-		members, _, _ := clustertest.RunCLI(c.T, c.Home, "cluster", "members", "-o", "json")
-		return strings.Count(members, `"voter": true`) == len(c.nodes)
-	})
-}
-
 func (c *homesCluster) awaitPackages() {
 	for _, s := range noteServers {
 		c.awaitInstalled(s.alias)
 	}
-}
-
-// admin runs a command that must succeed, and logs its output.
-func (c *homesCluster) admin(line string) {
-	c.T.Helper()
-	stdout, stderr, code := clustertest.RunCLI(c.T, c.Home, strings.Fields(line)...)
-	c.T.Logf("mcpraft %s\n%s%s", line, stderr, stdout)
-	if code != 0 {
-		c.T.Fatalf("the exit code is %d", code)
-	}
-}
-
-// decode runs a command that must succeed, and decodes its output.
-func (c *homesCluster) decode(line string, into any) {
-	c.T.Helper()
-	stdout, stderr, code := clustertest.RunCLI(c.T, c.Home, strings.Fields(line+" -o json")...)
-	if code != 0 {
-		c.T.Fatalf("mcpraft %s = %d:\n%s", line, code, stderr)
-	}
-	check(c.T, json.Unmarshal([]byte(stdout), into))
 }

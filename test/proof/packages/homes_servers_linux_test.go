@@ -2,7 +2,7 @@ package packages
 
 import "fmt"
 
-// A toolCall is the name of a tool at /mcp, its arguments as JSON, and a part of its result.
+// A toolCall is the name of a tool, its arguments as JSON, and a part of its result.
 type toolCall struct{ tool, arguments, want string }
 
 // A noteServer is a published server that stores notes in its user's home. A note is one word.
