@@ -1,6 +1,7 @@
 package confine
 
 import (
+	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -12,6 +13,7 @@ const sharedMemory = "/dev/shm"
 // Patterns for the operation that a program reports as failed. They only select among the restrictions of a plan.
 var (
 	denial        = regexp.MustCompile(`(?i)EACCES|EPERM|EROFS|read-only file system|EAI_AGAIN|permission denied|AccessDenied|not permitted|no new privileges|name resolution|UnknownHost|unable to access jarfile|could not find or load main class`)
+	absence       = regexp.MustCompile(`(?i)ENOENT|no such file|not exist|not found|cannot find|NotFound|not accessible`)
 	memoryDenial  = regexp.MustCompile(`SemLock|sem_open|shm_open|/dev/shm`)
 	socketDenial  = regexp.MustCompile(`AF_UNIX|UnixDomain|SocketListener|process_singleton|\.sock\b`)
 	listenDenial  = regexp.MustCompile(`\b(listen|bind|server_bind|BindException)\b`)
@@ -23,7 +25,7 @@ var pathAdvice = map[access]string{
 	installedPath: "a package cannot write into its installation, and no setting allows that; " +
 		"give the server a directory below ${HOME}, or run it as a fixed command in upstreams.commands",
 	protectedPath: "the path is among the node's data or secrets, which no setting can grant; move the server's files elsewhere",
-	readOnlyPath:  "the path is read-only; give the server a path in its home, or add the directory to sandbox.write",
+	readOnlyPath:  "the path is read-only; give the server a path in its home, or add an existing directory above it to sandbox.write",
 	deniedPath:    "add the path to sandbox.read or sandbox.write",
 }
 
@@ -56,21 +58,35 @@ func (s *Sandbox) Advice(output string) string {
 	return ""
 }
 
-// adviceOnPaths returns the step for the last path in output that the sandbox restricts.
+// adviceOnPaths returns the step for the last path that output reports as unusable, and that the sandbox restricts.
 func (s *Sandbox) adviceOnPaths(output string) (advice string) {
 	for line := range strings.Lines(output) {
+		denied := denial.MatchString(line)
+		if !denied && !absence.MatchString(line) {
+			continue
+		}
 		for _, path := range PathsIn(strings.TrimSpace(line)) {
-			kind := s.accessTo(path)
-
-			// Any stack trace names readable files. In a private root, a denied path looks as if it did not exist.
-			isHidden := kind == deniedPath || kind == protectedPath
-			if kind != openPath && (isHidden || denial.MatchString(line)) {
-				advice = pathAdvice[kind]
+			if step := s.adviceOnPath(filepath.Clean(path), denied); step != "" {
+				advice = step
 				break
 			}
 		}
 	}
 	return advice
+}
+
+// adviceOnPath returns the step for a path that a program reports as denied, or else as absent.
+func (s *Sandbox) adviceOnPath(path string, denied bool) string {
+	kind := s.accessTo(path)
+	isHidden := s.Plan.privateRoot && (kind == deniedPath || kind == protectedPath)
+	switch {
+	case kind == openPath, !denied && !isHidden, !hasKnownRoot(path):
+		return ""
+	case kind == deniedPath && !exists(path):
+		return "the path does not exist on the node; give the server a path in its home, " +
+			"or first create its directory on every node, and then add that to sandbox.write"
+	}
+	return pathAdvice[kind]
 }
 
 func (p *Plan) unixSocketAdvice() string {

@@ -46,10 +46,15 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// isLikelyPath reports whether a clean text names a file or a directory, unlike /api/v1.
+// hasKnownRoot reports whether the first directory of a clean path exists, unlike that of /api/v1.
+func hasKnownRoot(path string) bool {
+	first, _, _ := strings.Cut(path[1:], "/")
+	return first != "" && exists("/"+first)
+}
+
+// isLikelyPath reports whether a clean text names a file or a directory.
 func isLikelyPath(path string) bool {
-	first, rest, _ := strings.Cut(path[1:], "/")
-	return first != "" && exists("/"+first) || filepath.Ext(rest) != ""
+	return hasKnownRoot(path) || filepath.Dir(path) != "/" && filepath.Ext(path) != ""
 }
 
 // DeniedPaths describes each path in text that a package could not use under p, with the step that helps. If variable
