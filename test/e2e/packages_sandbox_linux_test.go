@@ -29,6 +29,7 @@ const http = require("http"), https = require("https"), http2 = require("http2")
 const [plain, secure, denied] = process.argv.slice(2).map((address) => new URL(address));
 const text = async (stream) => (await stream.toArray()).join("");
 const get = (module, url, options) => new Promise((resolve, reject) => module.get(url, options, (r) => resolve(text(r))).on("error", reject));
+const fetcher = "fetch(" + JSON.stringify(secure) + ").then((r) => r.text()).then((text) => process.stdout.write(text))";
 class OwnAgent extends http.Agent { createConnection(options) { return net.connect(options.port, options.host); } }
 const clients = {
   fetch: async () => (await fetch(secure)).text(),
@@ -37,6 +38,17 @@ const clients = {
   http2: () => text(http2.connect(secure).request().end()),
   socket: async () => (await text(net.connect(plain.port, plain.hostname).end("GET / HTTP/1.0\r\n\r\n"))).split("\n").pop(),
   proxied: () => get(http, process.env.HTTP_PROXY, {path: plain.href}),
+  unproxied: async () => process.env.no_proxy === "*" ? "ok" : "a client such as axios would use the proxy",
+  child: async () => String(require("child_process").execFileSync(process.execPath, ["-e", fetcher], {env: {}})),
+  shell: async () => (await require("util").promisify(require("child_process").exec)('test "$no_proxy" != "*" && test "$HTTPS_PROXY" && printf ok')).stdout,
+  rename: async () => {
+    const fs = require("fs"), temp = require("os").tmpdir() + "/notes", saved = process.env.HOME + "/notes";
+    for (const rename of [fs.renameSync, fs.promises.rename, require("util").promisify(fs.rename)]) {
+      fs.writeFileSync(temp, "ok");
+      await rename(temp, saved);
+    }
+    return fs.existsSync(temp) ? "the source remains" : fs.readFileSync(saved, "utf8");
+  },
   filter: () => get(http, "http://filtered.test", {lookup: (host, options, done) => done(new Error("ok"))}).catch((e) => e.message),
   denied: () => get(http, denied, {agent: false}).catch((e) => e.message.includes("sandbox.network") ? "ok" : e.message),
   own: () => new Promise((resolve) => {
@@ -55,7 +67,7 @@ async function failures() {
 `
 
 const pythonClients = `
-import asyncio, http.client, socket, urllib.parse
+import asyncio, http.client, pathlib, socket, tempfile, urllib.parse
 def failures():
     plain, secure, denied = (urllib.parse.urlsplit(address) for address in sys.argv[1:])
     def get(connection):
@@ -70,7 +82,11 @@ def failures():
             connect()
         except OSError as error:
             return "ok" if "sandbox.network" in str(error) else str(error)
+    def save():
+        (temp := pathlib.Path(tempfile.gettempdir(), "notes")).write_text("ok")
+        return temp.replace(pathlib.Path.home() / "notes").read_text()
     results = {
+        "rename": save(),
         "http": get(http.client.HTTPConnection(plain.netloc)),
         "https": get(http.client.HTTPSConnection(secure.netloc)),
         "asyncio": asyncio.run(stream()),

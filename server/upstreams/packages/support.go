@@ -16,13 +16,13 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 )
 
-// Names of the loaders for Node.js. Python finds its loader through PYTHONPATH.
-const (
-	argumentLoader = "arguments.cjs"
-	networkLoader  = "network.cjs"
-)
+// argumentLoader is the loader that only the first process of a Node.js server gets.
+const argumentLoader = "arguments.cjs"
 
-//go:embed loaders/arguments.cjs loaders/network.cjs loaders/sitecustomize.py
+// nodeLoaders are the loaders of every Node.js process. Python finds its loaders through PYTHONPATH.
+var nodeLoaders = []string{"network.cjs", "children.cjs", "rename.cjs"}
+
+//go:embed loaders/*.cjs loaders/*.py
 var loaders embed.FS
 
 // supportFiles writes the files that every program of a package can read: the loaders of this release, and the CAs that
@@ -107,7 +107,11 @@ func writeIfChanged(path string, data []byte) error {
 // addTo gives c and its descendants the loaders and the CAs. c must have its installation.
 func (s support) addTo(c *process.Command) {
 	c.Sandbox.Installation.Support = s.dir
-	c.Env = append(c.Env, "NODE_OPTIONS=--require "+strconv.Quote(filepath.Join(s.dir, networkLoader)), "PYTHONPATH="+s.dir)
+	var options []string
+	for _, name := range nodeLoaders {
+		options = append(options, "--require", strconv.Quote(filepath.Join(s.dir, name)))
+	}
+	c.Env = append(c.Env, "NODE_OPTIONS="+strings.Join(options, " "), "PYTHONPATH="+s.dir)
 	if s.caBundle == "" {
 		return
 	}

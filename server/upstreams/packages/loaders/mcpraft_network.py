@@ -116,8 +116,10 @@ def connect_ex(self: socket.socket, address: tuple) -> int:
     return 0
 
 
-if PROXY_PORT:
-    socket.getaddrinfo = getaddrinfo
-    socket.gethostbyname = gethostbyname
-    socket.socket.connect = connect
-    socket.socket.connect_ex = connect_ex
+def install() -> None:
+    """Replaces the functions of the module socket, if the sandbox has a proxy."""
+    if PROXY_PORT:
+        socket.getaddrinfo = getaddrinfo
+        socket.gethostbyname = gethostbyname
+        socket.socket.connect = connect
+        socket.socket.connect_ex = connect_ex

@@ -145,5 +145,4 @@ function replaceLookups() {
 if (proxyPort) {
 	net.Socket.prototype.connect = connectThroughProxy;
 	replaceLookups();
-	process.env.NODE_USE_ENV_PROXY = '1'; // for a child that gets other NODE_OPTIONS
 }
