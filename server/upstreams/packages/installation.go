@@ -42,6 +42,8 @@ type registry interface {
 	isComplete(tree fs.FS, r runtime, lock []byte) bool
 	// mirrors returns the variables for the registries that the launcher would use as the node's user.
 	mirrors(runner *process.Command) ([]string, error)
+	// foreignPrefix returns how the variables of the other package manager start, in lower case.
+	foreignPrefix() string
 	// launch sets the PATH of c, which runs p. For a script, it also sets the interpreter and the loader.
 	launch(c *process.Command, in *installation, p program)
 }
@@ -117,6 +119,9 @@ func (in *installation) suits(r runtime, lock []byte) bool {
 // program returns the program that bin names, or else the program that npx or uvx would run.
 func (in *installation) program(bin string) (program, error) {
 	name, _ := record.ParsePackage(in.Package)
+	if name.Registry == record.RegistryPyPI && (bin == "python" || bin == "python3") { // as in python -m MODULE
+		return program{Path: venvDir + "/bin/python"}, nil
+	}
 	names := slices.Sorted(maps.Keys(in.Programs))
 	for _, candidate := range names {
 		spelled := record.PackageName{Registry: name.Registry, Name: candidate}

@@ -52,6 +52,7 @@ func TestTheDefaultProgramIsThatOfNpxAndUvx(t *testing.T) {
 		{"npm:@s/notes@1.0.0", "", map[string]program{"cli": a, "notes": b}, "b"},
 		{"npm:@s/notes@1.0.0", "cli", map[string]program{"cli": a, "notes": b}, "a"},
 		{"pypi:Mcp_Time@1", "", map[string]program{"httpx": a, "mcp-time": b}, "b"},
+		{"pypi:time@1", "python", nil, "venv/bin/python"},
 		{"pypi:time@1", "", map[string]program{"httpx": a, "mcp": b}, "which has: httpx, mcp"},
 		{"npm:notes@1.0.0", "typo", map[string]program{"notes": a}, "which has: notes"},
 		{"npm:library@1.0.0", "", nil, "has no program"},

@@ -157,6 +157,7 @@ func (i *Installer) open(dir string, reg registry, runner *process.Command, r ru
 	if err != nil {
 		return nil, err
 	}
+	runner = withoutSettingsOf(reg.foreignPrefix(), runner)
 	mirrors, err := reg.mirrors(runner)
 	if err != nil {
 		return nil, err
@@ -176,9 +177,8 @@ func (i *Installer) open(dir string, reg registry, runner *process.Command, r ru
 	if err != nil {
 		return nil, err
 	}
-	withMirrors := *runner
-	withMirrors.Env = slices.Concat(mirrors, runner.Env)
-	return &workspace{Root: root, starter: i.starter, runner: &withMirrors, runtime: r, support: s, progress: p}, nil
+	runner.Env = slices.Concat(mirrors, runner.Env)
+	return &workspace{Root: root, starter: i.starter, runner: runner, runtime: r, support: s, progress: p}, nil
 }
 
 // resolve returns the encoded lock file for source. No other call can have the same id.

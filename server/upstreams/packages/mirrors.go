@@ -17,17 +17,19 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 )
 
-// This file finds the registries that npx and uvx would use as the node's user. A download runs in an empty home, and
-// gets them as variables. Other settings, such as a cache or a prefix, must not reach it.
+// This file finds the registries that npx and uvx would use as the node's user, and the settings that restrict what
+// they install. A download runs in an empty home, and gets them as variables. Other settings, such as a cache or a
+// prefix, must not reach it.
 
 const (
 	maxSettingsFile = 1 << 20
 	npmPrefix       = "npm_config_"
+	netrcVariable   = "NETRC"
 )
 
 var (
-	npmMirrorVariable = regexp.MustCompile(`(?i)^npm_config_((@[^:=]+:)?registry|//[^=]+:(_authToken|_auth|username|_password))=`)
-	uvMirrorVariable  = regexp.MustCompile(`^UV_(DEFAULT_INDEX|INDEX|EXTRA_INDEX_URL|FIND_LINKS|INDEX_(URL|STRATEGY|\w+_USERNAME|\w+_PASSWORD))=`)
+	npmMirrorVariable = regexp.MustCompile(`(?i)^npm_config_((@[^:=]+:)?registry|//[^=]+:(_authToken|_auth|username|_password)|min.release.age|before|ignore.scripts)=`)
+	uvMirrorVariable  = regexp.MustCompile(`^UV_(EXCLUDE_NEWER|DEFAULT_INDEX|INDEX|EXTRA_INDEX_URL|FIND_LINKS|INDEX_(URL|STRATEGY|\w+_USERNAME|\w+_PASSWORD))=`)
 
 	npmrcLine      = regexp.MustCompile(`(?m)^[ \t]*"?([^\s;#="]+)"?[ \t]*=[ \t]*["']?([^\s"']+)`)
 	npmrcReference = regexp.MustCompile(`\$\{(\w+)\??\}`)
@@ -43,6 +45,22 @@ func settingOf(runner *process.Command, name string) (value string) {
 	return value
 }
 
+// withoutSettingsOf returns runner without the variables that start with prefix. A registry's token must not reach the
+// package manager of the other registry.
+func withoutSettingsOf(prefix string, runner *process.Command) *process.Command {
+	without := func(list []string) []string {
+		return slices.DeleteFunc(slices.Clone(list), func(variable string) bool { return strings.HasPrefix(strings.ToLower(variable), prefix) })
+	}
+	c := *runner
+	c.Env = without(c.Env)
+	c.Pass = without(c.Pass)
+	c.EnvFiles = without(c.EnvFiles)
+	return &c
+}
+
+func (npm) foreignPrefix() string  { return "uv_" }
+func (pypi) foreignPrefix() string { return npmPrefix }
+
 func matching(variables []string, pattern *regexp.Regexp) []string {
 	return slices.DeleteFunc(slices.Clone(variables), func(variable string) bool { return !pattern.MatchString(variable) })
 }
@@ -56,21 +74,25 @@ func readSettings(path string) ([]byte, error) {
 	return text, err
 }
 
-// npmrcVariables returns the settings of the machine's and the user's npmrc files. Later entries take precedence.
-func npmrcVariables(runner *process.Command) (variables []string, err error) {
+// npmrcFiles returns the machine's npmrc file, and that of the node's user.
+func npmrcFiles(runner *process.Command) []string {
 	global := []string{"/etc/npmrc"} // Debian's
 	if node, err := runner.Find("node"); err == nil {
 		node, _ = filepath.EvalSymlinks(node)
 		global = slices.Insert(global, 0, filepath.Join(node, "../../etc/npmrc"))
 	}
-	files := []string{
+	return []string{
 		cmp.Or(settingOf(runner, npmPrefix+"globalconfig"), firstExisting(global), os.DevNull),
 		cmp.Or(settingOf(runner, npmPrefix+"userconfig"), filepath.Join(settingOf(runner, "HOME"), ".npmrc")),
 	}
+}
+
+// npmrcVariables returns the settings in the npmrc files. Later entries take precedence.
+func npmrcVariables(runner *process.Command) (variables []string, err error) {
 	expand := func(reference string) string { // npm expands the runner's other variables
 		return cmp.Or(os.Getenv(npmrcReference.FindStringSubmatch(reference)[1]), reference)
 	}
-	for _, file := range files {
+	for _, file := range npmrcFiles(runner) {
 		text, err := readSettings(file)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the settings of npm: %w", err)
@@ -82,8 +104,9 @@ func npmrcVariables(runner *process.Command) (variables []string, err error) {
 	return variables, nil
 }
 
-// npmCAFiles returns the files of CAs that the npmrc files name.
-func npmCAFiles(runner *process.Command) (paths []string) {
+// npmCAFiles returns the npmrc files, which can contain CAs, and the files of CAs that they name.
+func npmCAFiles(runner *process.Command) []string {
+	paths := npmrcFiles(runner)
 	variables, _ := npmrcVariables(runner) // a download reports the error
 	for _, variable := range variables {
 		if path, ok := strings.CutPrefix(variable, npmPrefix+"cafile="); ok {
@@ -104,6 +127,7 @@ type uvSettings struct {
 	ExtraIndexURL []string `toml:"extra-index-url"`
 	FindLinks     []string `toml:"find-links"`
 	IndexStrategy string   `toml:"index-strategy"`
+	ExcludeNewer  any      `toml:"exclude-newer"`
 	Index         []struct {
 		Name, URL         string
 		Default, Explicit bool
@@ -136,15 +160,37 @@ func (s *uvSettings) variables() (variables []string) {
 	add("UV_INDEX", strings.Join(append(indexes, s.ExtraIndexURL...), " "))
 	add("UV_FIND_LINKS", strings.Join(s.FindLinks, ","))
 	add("UV_INDEX_STRATEGY", s.IndexStrategy)
+	limit, _ := s.ExcludeNewer.(string) // it can also be false
+	add("UV_EXCLUDE_NEWER", limit)
 	return variables
 }
 
-// mirrors returns nothing if runner selects an index, because uv would prefer any further index to it.
-func (pypi) mirrors(runner *process.Command) (variables []string, err error) {
-	own, _ := runner.Environment() // on error, the download does not start
-	if len(matching(matching(own, uvMirrorVariable), registryVariable)) > 0 {
-		return nil, nil
+func (pypi) mirrors(runner *process.Command) ([]string, error) {
+	variables, err := uvVariables(runner)
+	if err != nil {
+		return nil, err
 	}
+	own, _ := runner.Environment() // on error, the download does not start
+	ownIndexes := matching(own, registryVariable)
+	if len(ownIndexes) > 0 { // uv would prefer any further index to the runner's
+		variables = slices.DeleteFunc(variables, registryVariable.MatchString)
+	}
+	netrc := cmp.Or(settingOf(runner, netrcVariable), filepath.Join(settingOf(runner, "HOME"), ".netrc"))
+	text, err := readSettings(netrc)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the passwords for uv: %w", err)
+	}
+	words := strings.Fields(string(text))
+	for _, index := range registryURLs(slices.Concat(variables, ownIndexes)) {
+		if slices.Contains(words, index.Hostname()) {
+			return append(variables, netrcVariable+"="+netrc), nil
+		}
+	}
+	return variables, nil
+}
+
+// uvVariables returns the indexes in the uv.toml files and in the node's variables. Later entries take precedence.
+func uvVariables(runner *process.Command) (variables []string, err error) {
 	userDir := cmp.Or(settingOf(runner, "XDG_CONFIG_HOME"), filepath.Join(settingOf(runner, "HOME"), ".config"))
 	files := []string{"/etc/uv/uv.toml", filepath.Join(userDir, "uv/uv.toml")}
 	if file := settingOf(runner, "UV_CONFIG_FILE"); file != "" {

@@ -18,7 +18,7 @@ import (
 
 // scriptVariable matches the variables that tell install scripts what to download, and from where. The URL of a mirror
 // must have no password or query.
-var scriptVariable = regexp.MustCompile(`(?i)^\w*(SKIP_|DOWNLOAD|MIRROR|BINARY_(HOST|SITE)|_INSTALL|DISTURL|NODEDIR|DO_NOT_TRACK|ANALYTICS|TELEMETRY)\w*=[^@?]*$`)
+var scriptVariable = regexp.MustCompile(`(?i)^\w*(SKIP_|DOWNLOAD|MIRROR|BINARY_(HOST|SITE)|_INSTALL|DISTURL|NODEDIR|DO_NOT_TRACK|ANALYTICS|TELEMETRY|IGNORE.SCRIPTS)\w*=[^@?]*$`)
 
 // browserVariables name the directories into which scripts download a browser. By default, those are in the script's
 // home, which no server gets.

@@ -81,6 +81,7 @@ func (pypi) runtime(ctx context.Context, runner *process.Command, python string)
 func uv(ctx context.Context, w *workspace, step string, args ...string) error {
 	if w.hasSecrets() && args[0] == "pip" {
 		args = append(args, "--no-build")
+		step += " (from wheels only, because the download gets a secret)"
 	}
 	return w.download(ctx, step, append(args, uvOptions...)...)
 }

@@ -23,7 +23,7 @@ const (
 )
 
 var (
-	buildLimit = regexp.MustCompile(`(?m)^` + buildPrefix + `(\w[\w.-]*<=[\w.!]+)$`)
+	buildLimit = regexp.MustCompile(`(?m)^` + buildPrefix + `(\w[\w.-]*[<=]=[\w.!]+)$`)
 	distInfo   = regexp.MustCompile(`^(\w[\w.]*)-([\w.!]+)\.dist-info$`)
 	number     = regexp.MustCompile(`\d+`)
 )
@@ -41,17 +41,17 @@ func lockBuilds(ctx context.Context, w *workspace, step string) ([]byte, error) 
 	if err := uv(ctx, w, step, install...); err != nil {
 		return nil, err
 	}
-	newest := cachedVersions(w.FS())
+	versions := cachedVersions(w.FS())
 	var comments []byte
-	for _, name := range slices.Sorted(maps.Keys(newest)) {
-		comments = fmt.Appendf(comments, "%s%s<=%s\n", buildPrefix, name, newest[name])
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		comments = fmt.Appendf(comments, "%s%s%s\n", buildPrefix, name, limitOf(versions[name]))
 	}
 	return comments, nil
 }
 
-// cachedVersions returns the highest version of each wheel that uv has unpacked, for a build or for the installation.
-func cachedVersions(workspace fs.FS) map[string]string {
-	newest := make(map[string]string)
+// cachedVersions returns the versions of each wheel that uv has unpacked, for a build or for the installation.
+func cachedVersions(workspace fs.FS) map[string][]string {
+	versions := make(map[string][]string)
 	dirs, _ := fs.Glob(workspace, buildCache+"/archive-*/*/*.dist-info") // the pattern is valid
 	for _, dir := range dirs {
 		match := distInfo.FindStringSubmatch(path.Base(dir))
@@ -59,11 +59,19 @@ func cachedVersions(workspace fs.FS) map[string]string {
 			continue
 		}
 		name, version := strings.ToLower(match[1]), match[2]
-		if slices.Compare(numbersOf(version), numbersOf(newest[name])) > 0 {
-			newest[name] = version
+		if !slices.Contains(versions[name], version) {
+			versions[name] = append(versions[name], version)
 		}
 	}
-	return newest
+	return versions
+}
+
+// limitOf returns the specifier that allows versions, and nothing later. Only an exact one accepts a yanked release.
+func limitOf(versions []string) string {
+	if len(versions) == 1 {
+		return "==" + versions[0]
+	}
+	return "<=" + slices.MaxFunc(versions, func(a, b string) int { return slices.Compare(numbersOf(a), numbersOf(b)) })
 }
 
 func numbersOf(version string) (numbers []int) {

@@ -18,6 +18,9 @@ var caVariables = []string{
 	"GIT_SSL_CAINFO", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", "HTTPLIB2_CA_CERTS",
 }
 
+// inlinePEM restores the lines of a certificate that an npmrc file has in a string.
+var inlinePEM = strings.NewReplacer(`\n`, "\n", `"`, "\n")
+
 // caBundle returns the CAs that the node trusts and those in the extra paths, as PEM. It returns nil if the node's CAs are
 // not in files, as on macOS, because the bundle would then replace a program's own list with a part of it.
 func caBundle(extra []string) []byte {
@@ -84,6 +87,7 @@ func (b *bundle) add(path string) {
 
 func (b *bundle) addFile(path string) {
 	text, _ := savedfile.Read(path, savedfile.MaxPEMBytes)
+	text = []byte(inlinePEM.Replace(string(text)))
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" && !b.seen[string(block.Bytes)] {
 			b.seen[string(block.Bytes)] = true

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
@@ -102,16 +103,40 @@ func (w *workspace) download(ctx context.Context, step string, args ...string) e
 	if err != nil {
 		return err
 	}
-	c.Packages, c.Registries, c.Sandbox.Network = nil, slices.Clone(publicRegistries), confine.Proxied
-	for _, variable := range slices.DeleteFunc(env, func(v string) bool { return !registryVariable.MatchString(v) }) {
+	c.Packages = nil
+	c.Registries = slices.Clone(publicRegistries)
+	for _, u := range registryURLs(env) {
+		c.Registries = append(c.Registries, net.JoinHostPort(strings.ToLower(u.Hostname()), portOf(u)))
+	}
+	c.Hosts = slices.Concat(c.Hosts, c.Registries)
+	c.Sandbox.Network = confine.Proxied
+	if netrc, err := filepath.EvalSymlinks(netrcIn(env)); err == nil && filepath.IsAbs(netrc) {
+		c.Sandbox.Read = append(slices.Clone(c.Sandbox.Read), netrc)
+		c.Env = append(slices.Clone(c.Env), netrcVariable+"="+netrc)
+	}
+	return w.run(ctx, c, step, args)
+}
+
+// registryURLs returns the registries that variables name.
+func registryURLs(variables []string) (urls []*url.URL) {
+	for _, variable := range matching(variables, registryVariable) {
 		for _, address := range registryURL.FindAllString(variable, -1) {
 			if u, err := url.Parse(address); err == nil {
-				c.Registries = append(c.Registries, net.JoinHostPort(strings.ToLower(u.Hostname()), portOf(u)))
+				urls = append(urls, u)
 			}
 		}
 	}
-	c.Hosts = slices.Concat(c.Hosts, c.Registries)
-	return w.run(ctx, c, step, args)
+	return urls
+}
+
+// netrcIn returns the file of passwords that env names, or "".
+func netrcIn(env []string) (path string) {
+	for _, variable := range env {
+		if value, ok := strings.CutPrefix(variable, netrcVariable+"="); ok {
+			path = value
+		}
+	}
+	return path
 }
 
 func portOf(u *url.URL) string {
@@ -124,9 +149,14 @@ func portOf(u *url.URL) string {
 // hasSecrets reports whether a download receives a password or a token, so that it must run no code of the package.
 func (w *workspace) hasSecrets() bool {
 	env, _ := w.runner.Environment() // on error, the download does not start
-	return len(w.runner.Secrets()) > 0 || slices.ContainsFunc(env, func(variable string) bool {
+	hasPassword := func(variable string) bool {
 		return strings.Contains(variable, "://") && strings.ContainsAny(variable, "@?")
-	})
+	}
+	hasToken := func(u *url.URL) bool { return slices.ContainsFunc(strings.Split(u.Path, "/"), redact.LooksRandom) }
+	if slices.ContainsFunc(env, hasPassword) || slices.ContainsFunc(registryURLs(env), hasToken) {
+		return true
+	}
+	return len(w.runner.Secrets()) > 0 || netrcIn(env) != ""
 }
 
 // run runs the package manager as c, in a temporary home and with write access to nothing but the workspace.
