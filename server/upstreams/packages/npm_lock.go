@@ -202,9 +202,8 @@ func (l *npmLockFile) checkCPU(p platform) error {
 
 // nameIn returns the name of the package in a directory of a lock file.
 func nameIn(dir string) string {
-	const parent = "node_modules/"
-	if i := strings.LastIndex(dir, parent); i >= 0 {
-		return dir[i+len(parent):]
+	if _, name, ok := strings.CutLast(dir, "node_modules/"); ok {
+		return name
 	}
 	return dir
 }

@@ -62,3 +62,8 @@ func isScratch(path string) bool {
 	}
 	return false
 }
+
+// isLikelyPath reports whether a clean text names a file or a directory.
+func isLikelyPath(path string) bool {
+	return hasKnownRoot(path) || filepath.Dir(path) != "/" && filepath.Ext(path) != ""
+}

@@ -52,11 +52,6 @@ func hasKnownRoot(path string) bool {
 	return first != "" && exists("/"+first)
 }
 
-// isLikelyPath reports whether a clean text names a file or a directory.
-func isLikelyPath(path string) bool {
-	return hasKnownRoot(path) || filepath.Dir(path) != "/" && filepath.Ext(path) != ""
-}
-
 // DeniedPaths describes each path in text that a package could not use under p, with the step that helps. If variable
 // is not empty, text is its sealed value, and the descriptions name only the variable.
 func (l *Launcher) DeniedPaths(p *Policy, text, variable string) (descriptions []string) {
