@@ -14,6 +14,7 @@ const sharedMemory = "/dev/shm"
 var (
 	denial        = regexp.MustCompile(`(?i)EACCES|EPERM|EROFS|read-only file system|EAI_AGAIN|permission denied|AccessDenied|not permitted|no new privileges|name resolution|UnknownHost|unable to access jarfile|could not find or load main class`)
 	absence       = regexp.MustCompile(`(?i)ENOENT|no such file|not exist|not found|cannot find|NotFound|not accessible`)
+	failedLookup  = regexp.MustCompile(`(?i)ENOENT|no such file`)
 	memoryDenial  = regexp.MustCompile(`SemLock|sem_open|shm_open|/dev/shm`)
 	socketDenial  = regexp.MustCompile(`AF_UNIX|UnixDomain|SocketListener|process_singleton|\.sock\b`)
 	listenDenial  = regexp.MustCompile(`\b(listen|bind|server_bind|BindException)\b`)
@@ -61,12 +62,11 @@ func (s *Sandbox) Advice(output string) string {
 // adviceOnPaths returns the step for the last path that output reports as unusable, and that the sandbox restricts.
 func (s *Sandbox) adviceOnPaths(output string) (advice string) {
 	for line := range strings.Lines(output) {
-		denied := denial.MatchString(line)
-		if !denied && !absence.MatchString(line) {
+		if !denial.MatchString(line) && !absence.MatchString(line) {
 			continue
 		}
 		for _, path := range PathsIn(strings.TrimSpace(line)) {
-			if step := s.adviceOnPath(filepath.Clean(path), denied); step != "" {
+			if step := s.adviceOnPath(filepath.Clean(path), line); step != "" {
 				advice = step
 				break
 			}
@@ -75,12 +75,15 @@ func (s *Sandbox) adviceOnPaths(output string) (advice string) {
 	return advice
 }
 
-// adviceOnPath returns the step for a path that a program reports as denied, or else as absent.
-func (s *Sandbox) adviceOnPath(path string, denied bool) string {
+// adviceOnPath returns the step for a path that a line reports as denied, or else as absent.
+func (s *Sandbox) adviceOnPath(path, line string) string {
+	denied := denial.MatchString(line)
 	kind := s.accessTo(path)
 	isHidden := s.Plan.privateRoot && (kind == deniedPath || kind == protectedPath)
 	switch {
 	case kind == openPath, !denied && !isHidden, !hasKnownRoot(path):
+		return ""
+	case !exists(path) && !denied && !failedLookup.MatchString(line): // such as an optional file, or a URL
 		return ""
 	case kind == deniedPath && !exists(path):
 		return "the path does not exist on the node; give the server a path in its home, " +

@@ -21,6 +21,7 @@ func TestAdviceNeedsAPathThatTheSandboxRestricts(t *testing.T) {
 		"Error: ENOENT: no such file or directory, mkdir '/var/absent/server'":    "first create its directory",
 		"PermissionError: [Errno 13] Permission denied: '/usr/server.log'":        "read-only",
 		"Error: ENOENT: no such file or directory, open '/usr/absent.json'":       "",
+		"info: /var/absent/config.yaml not found, using defaults":                 "",
 		"Error: 403 Permission denied for GET /api/v2/users.json":                 "",
 		"TypeError: x is undefined\n    at main (/home/runner/work/app/index.ts)": "",
 	} {
