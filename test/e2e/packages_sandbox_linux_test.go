@@ -39,7 +39,7 @@ const clients = {
   socket: async () => (await text(net.connect(plain.port, plain.hostname).end("GET / HTTP/1.0\r\n\r\n"))).split("\n").pop(),
   proxied: () => get(http, process.env.HTTP_PROXY, {path: plain.href}),
   unproxied: async () => process.env.no_proxy === "*" ? "ok" : "a client such as axios would use the proxy",
-  child: async () => String(require("child_process").execFileSync(process.execPath, ["-e", fetcher], {env: {}})),
+  child: async () => String(require("child_process").execFileSync(process.execPath, ["-e", fetcher], {env: {NODE_OPTIONS: "--no-warnings"}})),
   shell: async () => (await require("util").promisify(require("child_process").exec)('test "$no_proxy" != "*" && test "$HTTPS_PROXY" && printf ok')).stdout,
   rename: async () => {
     const fs = require("fs"), temp = require("os").tmpdir() + "/notes", saved = process.env.HOME + "/notes";
@@ -47,6 +47,10 @@ const clients = {
       fs.writeFileSync(temp, "ok");
       await rename(temp, saved);
     }
+    fs.writeFileSync(temp, "");
+    const open = fs.openSync(temp, "w");
+    await fs.promises.rename(temp, saved).catch(() => fs.rmSync(temp));
+    fs.writeSync(open, "ok"); // either the rename has failed, or this write reaches the file
     return fs.existsSync(temp) ? "the source remains" : fs.readFileSync(saved, "utf8");
   },
   filter: () => get(http, "http://filtered.test", {lookup: (host, options, done) => done(new Error("ok"))}).catch((e) => e.message),
@@ -67,7 +71,7 @@ async function failures() {
 `
 
 const pythonClients = `
-import asyncio, http.client, pathlib, socket, tempfile, urllib.parse
+import asyncio, contextlib, http.client, pathlib, socket, tempfile, urllib.parse
 def failures():
     plain, secure, denied = (urllib.parse.urlsplit(address) for address in sys.argv[1:])
     def get(connection):
@@ -84,7 +88,11 @@ def failures():
             return "ok" if "sandbox.network" in str(error) else str(error)
     def save():
         (temp := pathlib.Path(tempfile.gettempdir(), "notes")).write_text("ok")
-        return temp.replace(pathlib.Path.home() / "notes").read_text()
+        saved = temp.replace(pathlib.Path.home() / "notes")
+        with temp.open("w") as file, contextlib.suppress(OSError):
+            file.write("ok")  # either the rename fails, or this write reaches the file
+            temp.replace(saved)
+        return saved.read_text()
     results = {
         "rename": save(),
         "http": get(http.client.HTTPConnection(plain.netloc)),

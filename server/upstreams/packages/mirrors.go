@@ -31,7 +31,7 @@ var (
 	npmMirrorVariable = regexp.MustCompile(`(?i)^npm_config_((@[^:=]+:)?registry|//[^=]+:(_authToken|_auth|username|_password)|min.release.age|before|ignore.scripts)=`)
 	uvMirrorVariable  = regexp.MustCompile(`^UV_(EXCLUDE_NEWER|DEFAULT_INDEX|INDEX|EXTRA_INDEX_URL|FIND_LINKS|INDEX_(URL|STRATEGY|\w+_USERNAME|\w+_PASSWORD))=`)
 
-	npmrcLine      = regexp.MustCompile(`(?m)^[ \t]*"?([^\s;#="]+)"?[ \t]*=[ \t]*["']?([^\s"']+)`)
+	npmrcLine      = regexp.MustCompile(`(?m)^[ \t]*"?([^\s;#="]+)"?[ \t]*(?:=[ \t]*["']?([^\s"']+)|\r?$)`)
 	npmrcReference = regexp.MustCompile(`\$\{(\w+)\??\}`)
 )
 
@@ -98,7 +98,8 @@ func npmrcVariables(runner *process.Command) (variables []string, err error) {
 			return nil, fmt.Errorf("cannot read the settings of npm: %w", err)
 		}
 		for _, match := range npmrcLine.FindAllStringSubmatch(string(text), -1) {
-			variables = append(variables, npmPrefix+match[1]+"="+npmrcReference.ReplaceAllStringFunc(match[2], expand))
+			value := cmp.Or(match[2], "true") // a key alone is a switch
+			variables = append(variables, npmPrefix+match[1]+"="+npmrcReference.ReplaceAllStringFunc(value, expand))
 		}
 	}
 	return variables, nil
@@ -182,7 +183,7 @@ func (pypi) mirrors(runner *process.Command) ([]string, error) {
 	}
 	words := strings.Fields(string(text))
 	for _, index := range registryURLs(slices.Concat(variables, ownIndexes)) {
-		if slices.Contains(words, index.Hostname()) {
+		if slices.Contains(words, index.Hostname()) || slices.Contains(words, "default") {
 			return append(variables, netrcVariable+"="+netrc), nil
 		}
 	}

@@ -19,10 +19,10 @@ func settingsFile(t *testing.T, text string) string {
 
 func TestOnlyRegistriesAndRestrictionsComeFromAnNpmrc(t *testing.T) {
 	t.Setenv("CORP_TOKEN", "secret")
-	file := settingsFile(t, "\ufeff@corp:registry = \"https://npm.test/\"\r\n# registry=https://old.test\ncache=/srv\nmin-release-age=7\n//npm.test/:_authToken=${CORP_TOKEN} ; a note\n")
+	file := settingsFile(t, "\ufeff@corp:registry = \"https://npm.test/\"\r\n# registry=https://old.test\ncache=/srv\nmin-release-age=7\nignore-scripts\r\n//npm.test/:_authToken=${CORP_TOKEN} ; a note\n")
 	got, err := npm{}.mirrors(&process.Command{Env: []string{"npm_config_globalconfig=" + os.DevNull, "NPM_CONFIG_USERCONFIG=" + file}})
 	got = slices.DeleteFunc(got, func(variable string) bool { return slices.Contains(os.Environ(), variable) })
-	want := []string{"npm_config_@corp:registry=https://npm.test/", "npm_config_min-release-age=7", "npm_config_//npm.test/:_authToken=secret"}
+	want := []string{"npm_config_@corp:registry=https://npm.test/", "npm_config_min-release-age=7", "npm_config_ignore-scripts=true", "npm_config_//npm.test/:_authToken=secret"}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -47,7 +47,7 @@ func TestOnlyItsOwnSecretKeepsUvFromBuilding(t *testing.T) {
 		want bool
 	}{
 		{[]string{index, "npm_config_//npm.test/:_authToken=hunter2-hunter2"}, false},
-		{[]string{"UV_DEFAULT_INDEX=https://pypi.test/Zk3Jx9QpL2mZ8vB4tR7wXc1N/simple"}, true},
+		{[]string{"UV_DEFAULT_INDEX=https://pypi.test/XkqTfLqwZrPTbWmc/simple"}, true},
 		{[]string{index, "HOME=" + netrcHome(t, "pypi.test")}, true},
 		{[]string{index, "HOME=" + netrcHome(t, "other.test")}, false},
 	} {

@@ -36,6 +36,7 @@ var (
 
 	registryVariable = regexp.MustCompile(`(?i)^(npm_config_(.*:)?registry|UV_(DEFAULT_INDEX|INDEX|INDEX_URL|EXTRA_INDEX_URL|FIND_LINKS))=`)
 	registryURL      = regexp.MustCompile(`https?://[^\s,]+`)
+	longWord         = regexp.MustCompile(`[A-Za-z0-9]{16}`) // in a registry's path, it can be a token
 	publicRegistries = []string{"registry.npmjs.org:443", "pypi.org:443", "files.pythonhosted.org:443"}
 )
 
@@ -152,7 +153,9 @@ func (w *workspace) hasSecrets() bool {
 	hasPassword := func(variable string) bool {
 		return strings.Contains(variable, "://") && strings.ContainsAny(variable, "@?")
 	}
-	hasToken := func(u *url.URL) bool { return slices.ContainsFunc(strings.Split(u.Path, "/"), redact.LooksRandom) }
+	hasToken := func(u *url.URL) bool {
+		return longWord.MatchString(u.Path) || slices.ContainsFunc(strings.Split(u.Path, "/"), redact.LooksRandom)
+	}
 	if slices.ContainsFunc(env, hasPassword) || slices.ContainsFunc(registryURLs(env), hasToken) {
 		return true
 	}

@@ -15,8 +15,28 @@ let inherited = {};
  * @returns {Record<string, string | undefined>}
  */
 function childEnvironment(env) {
-	// NODE_USE_ENV_PROXY serves a child whose NODE_OPTIONS have lost the loaders.
-	return { ...inherited, ...env, no_proxy: inherited.NO_PROXY, NODE_USE_ENV_PROXY: '1' };
+	const child = { ...inherited };
+	for (const name in env) { // like Node.js, it includes the variables of a prototype
+		child[name] = env[name];
+	}
+	child.NODE_OPTIONS = withLoaders(inherited.NODE_OPTIONS, child.NODE_OPTIONS, ' ');
+	child.PYTHONPATH = withLoaders(inherited.PYTHONPATH, child.PYTHONPATH, ':');
+	child.NODE_USE_ENV_PROXY = '1'; // for a shell that replaces NODE_OPTIONS
+	if (!child.no_proxy || child.no_proxy === '*') {
+		child.no_proxy = inherited.NO_PROXY;
+	}
+	return child;
+}
+
+/**
+ * withLoaders returns the value of a variable that has both the loaders and a child's own entries.
+ * @param {string | undefined} loaders
+ * @param {string | undefined} own
+ * @param {string} separator
+ * @returns {string}
+ */
+function withLoaders(loaders = '', own = '', separator = '') {
+	return own.includes(loaders) ? own : [loaders, own].filter(Boolean).join(separator);
 }
 
 /** replaceSpawn changes the method through which every asynchronous function starts a child. */

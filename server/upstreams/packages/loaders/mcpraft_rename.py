@@ -1,4 +1,4 @@
-"""Lets a Python program rename between two directories of one file system.
+"""Lets a Python program rename a file between two directories of one file system.
 
 The private root directory of a sandbox has a separate mount for each, so the kernel responds with EXDEV.
 """
@@ -7,39 +7,45 @@ from __future__ import annotations
 
 import errno
 import os
+import stat
 
 plain_rename = os.rename
 
 
-def remove(path: str) -> None:
-    """Removes a file, a link or a directory, if it exists."""
-    import shutil
+def can_copy(source: str, target: str) -> bool:
+    """Reports whether a copy of source equals a rename. Later writes to an open file would miss the copy."""
+    import fcntl  # most programs never get here
 
-    if os.path.isdir(path) and not os.path.islink(path):
-        shutil.rmtree(path)
-    elif os.path.lexists(path):
-        os.remove(path)
+    try:
+        file = os.lstat(source)
+        if not stat.S_ISREG(file.st_mode) or file.st_dev != os.stat(os.path.dirname(target)).st_dev:
+            return False
+        with open(source, "rb") as probe:
+            fcntl.fcntl(probe, fcntl.F_SETLEASE, fcntl.F_WRLCK)  # fails if any process has the file open
+    except OSError:
+        return False
+    return True
 
 
 def move(source: str, target: str) -> None:
     """Replaces target in one step, as a rename would."""
-    import shutil  # most programs never get here
+    import shutil
 
     name = ".mcpraft-" + os.urandom(16).hex()
     original = os.path.join(os.path.dirname(source), name)
     copy = os.path.join(os.path.dirname(target), name)
     plain_rename(source, original)  # fails if the program cannot remove the source
     try:
-        if os.path.isdir(original) and not os.path.islink(original):
-            shutil.copytree(original, copy, symlinks=True)
-        else:
-            shutil.copy2(original, copy, follow_symlinks=False)
+        shutil.copy2(original, copy)
+        with open(copy, "rb") as written:  # a careful program has done this for the source
+            os.fsync(written.fileno())
         plain_rename(copy, target)
     except OSError:
         plain_rename(original, source)
-        remove(copy)
+        if os.path.exists(copy):
+            os.remove(copy)
         raise
-    remove(original)
+    os.remove(original)
 
 
 class Rename:
@@ -52,7 +58,7 @@ class Rename:
             if error.errno != errno.EXDEV or src_dir_fd is not None or dst_dir_fd is not None:
                 raise
             source, target = (os.path.abspath(os.fsdecode(path)) for path in (src, dst))
-            if os.lstat(source).st_dev != os.stat(os.path.dirname(target)).st_dev:
+            if not can_copy(source, target):
                 raise
             move(source, target)
 
