@@ -26,7 +26,7 @@ func (h *Handlers) saveUpstream(ctx context.Context, c *operation.Call, r *admin
 	}
 	if !affectsSecrets {
 		receipt, info, err := h.putUpstream(ctx, c, r)
-		receipt.Warnings = c.Warnings
+		receipt.Trial = trialReport(c)
 		return receipt, info, err
 	}
 	var save *upstreamSave
@@ -44,7 +44,7 @@ func (h *Handlers) saveUpstream(ctx context.Context, c *operation.Call, r *admin
 	if save != nil && (save.report.Disconnected || len(save.report.Notes) > 0) {
 		receipt.Secrets = &save.report
 	}
-	receipt.Warnings = c.Warnings
+	receipt.Trial = trialReport(c)
 	info.Revision = receipt.Revision
 	return receipt, info, nil
 }

@@ -58,6 +58,14 @@ func (h *Handlers) AwaitTrials(ctx context.Context, c *operation.Call, trials []
 	return locks, err
 }
 
+// trialReport returns the warnings of the trials that c has awaited, or nil if there are none.
+func trialReport(c *operation.Call) *adminapi.TrialReport {
+	if len(c.Warnings) == 0 {
+		return nil
+	}
+	return &adminapi.TrialReport{Warnings: c.Warnings}
+}
+
 // tryProgram completes put with the locks of its package, after a trial if it changes what the upstream runs.
 // In a plan, it only requests the trial, and the apply plans again with the result.
 func (h *Handlers) tryProgram(ctx context.Context, c *operation.Call, put *fsm.PutUpstream) error {

@@ -42,8 +42,10 @@ func (s *upstreamSave) put(ctx context.Context, c *adminapi.Client, old adminapi
 	if err != nil {
 		return cli.Change{}, errors.Join(withMoveHint(err, &spec), restoreProgram())
 	}
-	for _, warning := range receipt.Warnings {
-		s.app.Note("warning: %s", warning)
+	if receipt.Trial != nil {
+		for _, warning := range receipt.Trial.Warnings {
+			s.app.Note("warning: %s", warning)
+		}
 	}
 	if receipt.Secrets != nil {
 		noteAll(s.app, receipt.Secrets.Notes)

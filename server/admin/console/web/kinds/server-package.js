@@ -21,11 +21,11 @@ const typingPauseMs = 300;
 /** addPackage saves a package with its secrets, after its trial. @param {string} name @param {API.Launch} launch @param {object} [more] other fields of the server */
 export async function addPackage(name, { secrets, ...spec }, more = {}) {
 	const body = { transport: 'stdio', ...spec, ...more, secrets: secrets && { variables: secrets } };
-	const { warnings } = await call('PUT', path`/v1/upstreams/${name}`, { body });
+	const { trial } = await call('PUT', path`/v1/upstreams/${name}`, { body });
 	invalidate();
 	closeDialog();
 	location.hash = href('servers', name);
-	announce(`Server ${name} added.`, warnings);
+	announce(`Server ${name} added.`, trial?.warnings);
 }
 
 /** LaunchFacts shows what the nodes will run, without the secrets. @param {{launch: API.Launch}} props */

@@ -121,7 +121,7 @@ export async function saveServer(draft) {
 		moveCredentials: confirmed?.includes('moves'),
 	});
 	const receipt = await inFormFields(request, (field) => formField(draft, field));
-	const notes = [...(receipt.warnings ?? []), ...(receipt.secrets?.notes ?? [])];
+	const notes = [...(receipt.trial?.warnings ?? []), ...(receipt.secrets?.notes ?? [])];
 	return { notes, disconnected: receipt.secrets?.disconnected };
 }
 
