@@ -1,13 +1,21 @@
 package e2e
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
+	"net"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/packagetest"
@@ -41,6 +49,9 @@ func TestAnNPMLockOutlastsLaterReleases(t *testing.T) {
 func TestAPyPILockOutlastsLaterReleases(t *testing.T) {
 	t.Parallel()
 	c := newPackageCluster(t, 1, "uv", "python3")
+	commands, err := os.ReadFile(filepath.Join(c.Dir, "commands.yaml"))
+	c.ok(err)
+	c.WriteFile("commands.yaml", strings.Replace(string(commands), ", REGISTRY_TOKEN=only-for-downloads", "", 1)) // a secret rules out builds
 	c.registry.PublishWheel("backend", "1.0", "", packagetest.BuildBackend("old backend"))
 	c.registry.PublishSource("built", "1.0", "backend")
 	c.registry.PublishWheel("testclock", "1.0", "Requires-Dist: built\nRequires-Dist: absent; sys_platform == 'win32'\n",
@@ -87,10 +98,27 @@ func TestOptionalDependenciesAreThoseOfNpx(t *testing.T) {
 	c.awaitReport(0, "search", "engine-linux,test-search")
 }
 
+// loopbackCertificate returns a self-signed certificate. uv rejects that of httptest, which is also a CA.
+func (c *packageCluster) loopbackCertificate() tls.Certificate {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	c.ok(err)
+	template := &x509.Certificate{
+		Subject:     pkix.Name{CommonName: "mirror"},
+		NotBefore:   time.Now().Add(-time.Hour),
+		NotAfter:    time.Now().Add(time.Hour),
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	c.ok(err)
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
+}
+
 func TestPackagesUseTheMirrorsAndCAsOfTheirNode(t *testing.T) {
 	t.Parallel()
 	c := newPackageCluster(t, 1, "node", "npm", "uv", "python3")
-	mirror := httptest.NewTLSServer(c.registry.Config.Handler)
+	mirror := httptest.NewUnstartedServer(c.registry.Config.Handler)
+	mirror.TLS = &tls.Config{Certificates: []tls.Certificate{c.loopbackCertificate()}}
+	mirror.StartTLS()
 	defer mirror.Close()
 	c.WriteFile("company.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: mirror.Certificate().Raw})))
 	c.WriteFile("npmrc", "; the company's mirror\r\nregistry = "+mirror.URL+"/npm/\r\n")
