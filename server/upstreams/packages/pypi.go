@@ -81,7 +81,6 @@ func (pypi) runtime(ctx context.Context, runner *process.Command, python string)
 func uv(ctx context.Context, w *workspace, step string, args ...string) error {
 	if w.hasSecrets() && args[0] == "pip" {
 		args = append(args, "--no-build")
-		step += " (from wheels only, because the download gets a secret)"
 	}
 	return w.download(ctx, step, append(args, uvOptions...)...)
 }
@@ -106,6 +105,9 @@ func (pypi) resolve(ctx context.Context, w *workspace, source *record.PackageSou
 		args = append(args, "--prerelease", source.Prerelease)
 	}
 	step := "resolving " + source.Name + " for Python " + w.runtime.Version
+	if w.hasSecrets() {
+		step += " (from wheels only, because the download gets a secret)"
+	}
 	if err := uv(ctx, w, step, args...); err != nil {
 		return "", nil, err
 	}
